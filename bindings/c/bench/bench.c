@@ -32,7 +32,7 @@ static void get_through_a_queue(ks_client *client, int calls, ks_error **error) 
         poll(&readable, 1, -1);
         for (; ks_queue_next(queue, &done); ended++) {
             ks_free(done.result);
-            *error = done.error;
+            if (done.error != NULL) *error = done.error;
             if (sent < calls) {
                 ks_submit(ks_get(client, ks_text("bench/k")), queue, 0, error);
                 sent++;
@@ -58,6 +58,8 @@ int main(int count, char **arguments) {
     int calls = count > 2 ? atoi(arguments[2]) : 20000;
     ks_error *error = NULL;
     ks_client *client = ks_wait(ks_connect(count > 1 ? arguments[1] : NULL, NULL), -1, &error);
+    static const char value[256];
+    ks_free(ks_wait(ks_put(client, ks_text("bench/k"), (ks_bytes){value, sizeof value}, NULL), -1, &error));
     get_one_after_the_other(client, calls / 10, &error);
     measure("C, blocking get", get_one_after_the_other, client, calls);
     measure("C, 100 gets through a queue", get_through_a_queue, client, calls);

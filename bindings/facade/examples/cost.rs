@@ -1,7 +1,6 @@
 //! Measures what a call costs without any language binding: blocking calls of the facade, from one thread and from several, and calls of
 //! the Rust client from 100 tasks.
-//! Run it to get figures that those of a binding are compared with:
-//! `cargo run --profile dist -p keystead-facade --example cost -- URL [CALLS]`.
+//! `bindings/c/bench/run` compares the C library with it. Its arguments are `URL [CALLS]`.
 
 use std::thread;
 use std::time::{Duration, Instant};
