@@ -14,10 +14,11 @@ use tokio::runtime::{Builder, Runtime as Tokio};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-use crate::call::{Patience, Work};
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
+use crate::patience::Patience;
 use crate::runtime::{Inbox, WaitingThread, block_signals};
+use crate::task::{Value, Work};
 
 /// A client's first blocking requests run on the I/O thread, so a client that makes only a few needs no second connection. After two threads
 /// have made requests at the same time, the next ones run there too, because requests of several threads cost less CPU together.
@@ -156,12 +157,12 @@ impl SmallRuntime {
     ///
     /// # Errors
     /// `Forked`: the check for an interrupt forked, and this is the child process. The runtime belongs to the parent.
-    pub(crate) fn run<T>(
+    pub(crate) fn run(
         self,
         inbox: &Arc<Inbox>,
-        work: Work<T>,
-        mut patience: Patience<impl FnMut() -> bool>,
-    ) -> Result<(SmallRuntime, Result<T>)> {
+        work: Work,
+        mut patience: Patience<'_>,
+    ) -> Result<(SmallRuntime, Result<Value>)> {
         let mut running = match inbox.waiting_thread() {
             Ok(counted) => Running {
                 work,
@@ -205,15 +206,15 @@ impl Drop for SmallRuntime {
 }
 
 /// A request that runs on this thread.
-struct Running<T> {
-    work: Work<T>,
+struct Running {
+    work: Work,
     runtime: SmallRuntime,
     _counted: WaitingThread,
 }
 
-impl<T> Running<T> {
+impl Running {
     /// `None` if the request has not ended after `tick`.
-    fn run_for(&mut self, tick: Duration) -> Option<Result<T>> {
+    fn run_for(&mut self, tick: Duration) -> Option<Result<Value>> {
         let work = &mut self.work;
         let tick = async { timeout(tick, work).await.ok() };
         catch_unwind(AssertUnwindSafe(|| self.runtime.block_on(tick)))

@@ -1,15 +1,13 @@
 //! A call that was prepared but not sent, and the ways to run it.
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, Thread};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures::task::AtomicWaker;
+use futures::TryFutureExt as _;
 use keystead_client as client;
-use keystead_client::locks::Mutex;
 use tokio::sync::oneshot;
 
 use crate::bell::Bell;
@@ -17,46 +15,21 @@ use crate::client::Client;
 use crate::completions::Completions;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
-use crate::runtime::{self, Inbox};
-use crate::task::task;
-
-/// How often a waiting thread checks for an interrupt. The promised reaction time is 50 ms, which leaves time for two checks.
-pub(crate) const TICK: Duration = Duration::from_millis(20);
+use crate::patience::Patience;
+use crate::runtime;
+use crate::task::{Op, Value, Work, task};
+use crate::untyped_call::{StartRequest, UntypedCall};
 
 /// A call that has not started, with a result of type `T`. Nothing is sent until it runs. Dropping it does nothing.
 ///
 /// Run it in one of four ways: [`Call::wait`] blocks a thread, `.await` serves a task of any async runtime, [`Call::submit`] serves an event
 /// loop, and [`Call::start`] calls a function.
 #[must_use = "a call does nothing until it is run"]
-pub struct Call<T>(ProcessLocal<Prepared<T>>);
-
-pub(crate) type Work<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
-
-enum Prepared<T> {
-    /// Runs on the I/O thread.
-    Work(Work<T>),
-    /// A single request of a client, which is sent at once and ends with its response. A thread that waits for it may run it itself.
-    Request(Client, StartRequest<T>),
-}
-
-/// Creates the request's future for one of the client's connections.
-type StartRequest<T> = Box<dyn FnOnce(client::Client) -> Work<T> + Send>;
-
-impl<T: 'static> Prepared<T> {
-    fn into_work(self) -> Work<T> {
-        match self {
-            Prepared::Work(work) => work,
-            Prepared::Request(client, start) => match client.get() {
-                Ok(client) => start(client),
-                Err(error) => Box::pin(async { Err(error) }),
-            },
-        }
-    }
-}
+pub struct Call<T>(ProcessLocal<UntypedCall>, PhantomData<fn() -> T>);
 
 impl<T: Send + 'static> Call<T> {
     pub(crate) fn new(work: impl Future<Output = Result<T>> + Send + 'static) -> Call<T> {
-        Call(ProcessLocal::new(Prepared::Work(Box::pin(work))))
+        Call::of(UntypedCall::Work(erase(work)))
     }
 
     /// A call that sends a single request.
@@ -67,8 +40,13 @@ impl<T: Send + 'static> Call<T> {
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let start: StartRequest<T> = Box::new(|client| Box::pin(work(client)));
-        Call(ProcessLocal::new(Prepared::Request(client.clone(), start)))
+        let start: StartRequest = Box::new(|client| erase(work(client)));
+        Call::of(UntypedCall::Request(client.clone(), start))
+    }
+
+    /// `call` must return a `T`.
+    fn of(call: UntypedCall) -> Call<T> {
+        Call(ProcessLocal::new(call), PhantomData)
     }
 
     /// A call that fails with `error`.
@@ -87,10 +65,10 @@ impl<T: Send + 'static> Call<T> {
             return Call::failed(Error::forked());
         };
         let work = prepared.into_work();
-        Call::new(async move {
+        Call::of(UntypedCall::Work(Box::pin(async move {
             let done = tokio::time::timeout(limit, work).await;
             done.unwrap_or_else(|_| Err(late(limit)))
-        })
+        })))
     }
 
     /// Runs the call and blocks until it has ended, for `limit` at most. Calls `interrupted` about every 20 ms on this thread, and cancels
@@ -99,25 +77,10 @@ impl<T: Send + 'static> Call<T> {
     /// # Errors
     /// The call's own errors. `DeadlineExceeded`: `limit` passed. `Interrupted`: `interrupted` returned true. After both, a write may have
     /// been applied. `Forked`: `interrupted` forked, and this is the child process.
-    pub fn wait(self, limit: Option<Duration>, interrupted: impl FnMut() -> bool) -> Result<T> {
-        let patience = Patience::new(limit, interrupted);
-        let prepared = self.0.take().ok_or_else(Error::forked)?;
-        let inbox = runtime::current()?;
-        let work = match prepared {
-            Prepared::Work(work) => work,
-            Prepared::Request(client, start) => {
-                let here = client.get()?;
-                let small = client.blocking_runtime();
-                if let Some(runtime) = small.take(&inbox) {
-                    let work = start(here.for_waiting_thread());
-                    let (runtime, result) = runtime.run(&inbox, work, patience)?;
-                    small.put_back(runtime);
-                    return result;
-                }
-                start(here)
-            }
-        };
-        wait_for_io_thread(&inbox, work, patience)
+    pub fn wait(self, limit: Option<Duration>, mut interrupted: impl FnMut() -> bool) -> Result<T> {
+        let call = self.0.take().ok_or_else(Error::forked)?;
+        call.wait(Patience::new(limit, &mut interrupted))
+            .map(restore)
     }
 
     /// Starts the call. `completions` receives what `settled` makes of its result, unless the call is cancelled first. `settled` runs on the
@@ -151,6 +114,7 @@ impl<T: Send + 'static> Call<T> {
     ) -> Result<Op> {
         let work = self.0.take().ok_or_else(Error::forked)?.into_work();
         let op = Op::default();
+        let settle = move |result: Result<Value>| settle(result.map(restore));
         runtime::current()?.submit(task(work, op.clone(), settle))?;
         Ok(op)
     }
@@ -182,109 +146,12 @@ impl<T> fmt::Debug for Call<T> {
     }
 }
 
-/// How long a thread waits for its call.
-pub(crate) struct Patience<I> {
-    limit: Option<(Duration, Instant)>,
-    interrupted: I,
+fn erase<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Work {
+    Box::pin(work.map_ok(|value| Box::new(value) as Value))
 }
 
-impl<I: FnMut() -> bool> Patience<I> {
-    fn new(limit: Option<Duration>, interrupted: I) -> Patience<I> {
-        // A limit beyond the clock's range is none.
-        let until = |limit| Some((limit, Instant::now().checked_add(limit)?));
-        Patience {
-            limit: limit.and_then(until),
-            interrupted,
-        }
-    }
-
-    /// How long to wait before the next check.
-    pub(crate) fn tick(&self) -> Duration {
-        self.limit.map_or(TICK, |(_, until)| {
-            TICK.min(until.saturating_duration_since(Instant::now()))
-        })
-    }
-
-    /// Whether the thread must stop waiting, and with which error.
-    pub(crate) fn check(&mut self) -> Result<()> {
-        if (self.interrupted)() {
-            return Err(Error::interrupted());
-        }
-        match self.limit {
-            Some((limit, until)) if Instant::now() >= until => Err(Error::not_awaited(limit)),
-            _ => Ok(()),
-        }
-    }
-}
-
-fn wait_for_io_thread<T: Send + 'static>(
-    inbox: &Inbox,
-    work: Work<T>,
-    mut patience: Patience<impl FnMut() -> bool>,
-) -> Result<T> {
-    let waiter = Arc::new(Waiter {
-        result: Mutex::new(None),
-        thread: thread::current(),
-    });
-    let op = Op::default();
-    let settled = waiter.clone();
-    inbox.submit(task(work, op.clone(), move |result| settled.settle(result)))?;
-    let here = ProcessLocal::new(());
-    loop {
-        if let Some(result) = waiter.result.lock().take() {
-            return result;
-        }
-        let (began, tick) = (Instant::now(), patience.tick());
-        thread::park_timeout(tick);
-        if began.elapsed() < tick {
-            continue;
-        }
-        let checked = patience.check();
-        // If the check forked, no thread of the child would ever complete this call.
-        if here.get().is_none() {
-            return Err(Error::forked());
-        }
-        if let Err(error) = checked {
-            op.cancel();
-            return Err(error);
-        }
-    }
-}
-
-/// A thread that is blocked until its call ends.
-struct Waiter<T> {
-    result: Mutex<Option<Result<T>>>,
-    thread: Thread,
-}
-
-impl<T> Waiter<T> {
-    fn settle(&self, result: Result<T>) -> Option<Arc<Bell>> {
-        *self.result.lock() = Some(result);
-        self.thread.unpark();
-        None
-    }
-}
-
-/// A running call, which can be cancelled.
-#[derive(Clone, Debug, Default)]
-pub struct Op(pub(crate) Arc<Cancel>);
-
-#[derive(Debug, Default)]
-pub(crate) struct Cancel {
-    wanted: AtomicBool,
-    pub(crate) waker: AtomicWaker,
-}
-
-impl Op {
-    /// Cancels the call. A write may have been applied already, or may still be applied. The result may already be in the queue.
-    pub fn cancel(&self) {
-        self.0.wanted.store(true, Ordering::Release);
-        self.0.waker.wake();
-    }
-
-    pub(crate) fn is_cancelled(&self) -> bool {
-        self.0.wanted.load(Ordering::Acquire)
-    }
+fn restore<T: 'static>(value: Value) -> T {
+    *value.downcast().expect("the work of a Call<T> returns a T")
 }
 
 struct CancelOnDrop(Op);
@@ -298,6 +165,9 @@ impl Drop for CancelOnDrop {
 #[cfg(test)]
 mod tests {
     use std::future::pending;
+    use std::thread;
+
+    use futures::future::BoxFuture;
 
     use super::*;
     use crate::blocking::tests::request_of_this_thread;
@@ -357,7 +227,7 @@ mod tests {
     }
 
     /// Forks while a thread waits for the call. The child must get `Forked` and must not drop the call; the parent must get `Interrupted`.
-    fn forks_while_it_waits(call: impl FnOnce(Work<()>) -> Call<()>) {
+    fn forks_while_it_waits(call: impl FnOnce(BoxFuture<'static, Result<()>>) -> Call<()>) {
         let held = Arc::new(());
         let waits = {
             let held = held.clone();

@@ -1,13 +1,21 @@
 //! A call that runs on the I/O thread, whatever its result's type is.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
+use futures::task::AtomicWaker;
+
 use crate::bell::Bell;
-use crate::call::{Op, Work};
 use crate::error::{Error, Result};
+
+/// The result of a call, whose type only its `Call<T>` knows.
+pub(crate) type Value = Box<dyn Any + Send>;
+
+pub(crate) type Work = Pin<Box<dyn Future<Output = Result<Value>> + Send>>;
 
 /// A running call. Resolves to the bell of an event loop that must be woken for the result.
 pub(crate) trait Task: Future<Output = Option<Arc<Bell>>> + Send {
@@ -17,10 +25,10 @@ pub(crate) trait Task: Future<Output = Option<Arc<Bell>>> + Send {
 
 /// Prepares `work` for the I/O thread. `settle` receives its result there, and returns the bell to ring for it. A cancelled call drops
 /// `settle`.
-pub(crate) fn task<T: 'static>(
-    work: Work<T>,
+pub(crate) fn task(
+    work: Work,
     op: Op,
-    settle: impl FnOnce(Result<T>) -> Option<Arc<Bell>> + Send + Unpin + 'static,
+    settle: impl FnOnce(Result<Value>) -> Option<Arc<Bell>> + Send + Unpin + 'static,
 ) -> Pin<Box<dyn Task>> {
     Box::pin(Running {
         work,
@@ -29,16 +37,16 @@ pub(crate) fn task<T: 'static>(
     })
 }
 
-struct Running<T, S> {
-    work: Work<T>,
+struct Running<S> {
+    work: Work,
     op: Op,
     /// `None` once the call has ended.
     settle: Option<S>,
 }
 
-impl<T, S> Future for Running<T, S>
+impl<S> Future for Running<S>
 where
-    S: FnOnce(Result<T>) -> Option<Arc<Bell>> + Unpin,
+    S: FnOnce(Result<Value>) -> Option<Arc<Bell>> + Unpin,
 {
     type Output = Option<Arc<Bell>>;
 
@@ -59,12 +67,34 @@ where
     }
 }
 
-impl<T, S> Task for Running<T, S>
+impl<S> Task for Running<S>
 where
-    S: FnOnce(Result<T>) -> Option<Arc<Bell>> + Send + Unpin,
+    S: FnOnce(Result<Value>) -> Option<Arc<Bell>> + Send + Unpin,
 {
     fn fail(mut self: Pin<Box<Self>>, error: Error) -> Option<Arc<Bell>> {
         let settle = self.settle.take()?;
         settle(Err(error))
+    }
+}
+
+/// A running call, which can be cancelled.
+#[derive(Clone, Debug, Default)]
+pub struct Op(Arc<Cancel>);
+
+#[derive(Debug, Default)]
+struct Cancel {
+    wanted: AtomicBool,
+    waker: AtomicWaker,
+}
+
+impl Op {
+    /// Cancels the call. A write may have been applied already, or may still be applied. The result may already be in the queue.
+    pub fn cancel(&self) {
+        self.0.wanted.store(true, Ordering::Release);
+        self.0.waker.wake();
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.0.wanted.load(Ordering::Acquire)
     }
 }

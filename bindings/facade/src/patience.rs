@@ -1,0 +1,46 @@
+//! The time limit and the interrupt check of a thread that waits for a call.
+
+use std::time::{Duration, Instant};
+
+use crate::error::{Error, Result};
+
+/// How often a waiting thread checks for an interrupt. The promised reaction time is 50 ms, which leaves time for two checks.
+const TICK: Duration = Duration::from_millis(20);
+
+/// How long a thread waits for its call.
+pub(crate) struct Patience<'a> {
+    limit: Option<(Duration, Instant)>,
+    interrupted: &'a mut dyn FnMut() -> bool,
+}
+
+impl<'a> Patience<'a> {
+    pub(crate) fn new(
+        limit: Option<Duration>,
+        interrupted: &'a mut dyn FnMut() -> bool,
+    ) -> Patience<'a> {
+        // A limit beyond the clock's range is none.
+        let until = |limit| Some((limit, Instant::now().checked_add(limit)?));
+        Patience {
+            limit: limit.and_then(until),
+            interrupted,
+        }
+    }
+
+    /// How long to wait before the next check.
+    pub(crate) fn tick(&self) -> Duration {
+        self.limit.map_or(TICK, |(_, until)| {
+            TICK.min(until.saturating_duration_since(Instant::now()))
+        })
+    }
+
+    /// Whether the thread must stop waiting, and with which error.
+    pub(crate) fn check(&mut self) -> Result<()> {
+        if (self.interrupted)() {
+            return Err(Error::interrupted());
+        }
+        match self.limit {
+            Some((limit, until)) if Instant::now() >= until => Err(Error::not_awaited(limit)),
+            _ => Ok(()),
+        }
+    }
+}

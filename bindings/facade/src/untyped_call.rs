@@ -1,0 +1,105 @@
+//! Runs a call without knowing the type of its result. `Call<T>` adds the type; this code is compiled once, not for each of some fifty
+//! types in each binding.
+
+use std::sync::Arc;
+use std::thread::{self, Thread};
+use std::time::Instant;
+
+use keystead_client as client;
+use keystead_client::locks::Mutex;
+
+use crate::bell::Bell;
+use crate::client::Client;
+use crate::error::{Error, Result};
+use crate::fork::ProcessLocal;
+use crate::patience::Patience;
+use crate::runtime::{self, Inbox};
+use crate::task::{Op, Value, Work, task};
+
+/// A call that has not started.
+pub(crate) enum UntypedCall {
+    /// Runs on the I/O thread.
+    Work(Work),
+    /// A single request of a client, which is sent at once and ends with its response. A thread that waits for it may run it itself.
+    Request(Client, StartRequest),
+}
+
+/// Creates the request's future for one of the client's connections.
+pub(crate) type StartRequest = Box<dyn FnOnce(client::Client) -> Work + Send>;
+
+impl UntypedCall {
+    /// The call as work for the I/O thread.
+    pub(crate) fn into_work(self) -> Work {
+        match self {
+            UntypedCall::Work(work) => work,
+            UntypedCall::Request(client, start) => match client.get() {
+                Ok(client) => start(client),
+                Err(error) => Box::pin(async { Err(error) }),
+            },
+        }
+    }
+
+    /// Runs the call and blocks until it has ended, or for as long as `patience` lasts.
+    pub(crate) fn wait(self, patience: Patience<'_>) -> Result<Value> {
+        let inbox = runtime::current()?;
+        let work = match self {
+            UntypedCall::Work(work) => work,
+            UntypedCall::Request(client, start) => {
+                let here = client.get()?;
+                let small = client.blocking_runtime();
+                if let Some(runtime) = small.take(&inbox) {
+                    let work = start(here.for_waiting_thread());
+                    let (runtime, result) = runtime.run(&inbox, work, patience)?;
+                    small.put_back(runtime);
+                    return result;
+                }
+                start(here)
+            }
+        };
+        wait_for_io_thread(&inbox, work, patience)
+    }
+}
+
+fn wait_for_io_thread(inbox: &Inbox, work: Work, mut patience: Patience<'_>) -> Result<Value> {
+    let waiter = Arc::new(Waiter {
+        result: Mutex::new(None),
+        thread: thread::current(),
+    });
+    let op = Op::default();
+    let settled = waiter.clone();
+    inbox.submit(task(work, op.clone(), move |result| settled.settle(result)))?;
+    let here = ProcessLocal::new(());
+    loop {
+        if let Some(result) = waiter.result.lock().take() {
+            return result;
+        }
+        let (began, tick) = (Instant::now(), patience.tick());
+        thread::park_timeout(tick);
+        if began.elapsed() < tick {
+            continue;
+        }
+        let checked = patience.check();
+        // If the check forked, no thread of the child would ever complete this call.
+        if here.get().is_none() {
+            return Err(Error::forked());
+        }
+        if let Err(error) = checked {
+            op.cancel();
+            return Err(error);
+        }
+    }
+}
+
+/// A thread that is blocked until its call ends.
+struct Waiter {
+    result: Mutex<Option<Result<Value>>>,
+    thread: Thread,
+}
+
+impl Waiter {
+    fn settle(&self, result: Result<Value>) -> Option<Arc<Bell>> {
+        *self.result.lock() = Some(result);
+        self.thread.unpark();
+        None
+    }
+}
