@@ -134,9 +134,8 @@ impl Import {
         })
     }
 
-    /// Syncs nothing before [`create`](Self::create), which is faster. The store must not be open in any process.
-    pub(crate) fn defer_syncs(&self) -> Result<(), StorageError> {
-        self.env.defer_syncs()
+    pub(crate) fn env(&self) -> &Arc<Environment> {
+        &self.env
     }
 
     /// Ends the import of a store that no process has open, and makes it the store of its directory. Reads no rows, so

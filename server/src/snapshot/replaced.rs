@@ -32,7 +32,7 @@ pub struct Changes {
     hasher: KeyHasher,
 }
 
-/// Hashes keys to 128 bits. The seeds are random, so nobody can choose two keys with the same hash, and by chance no two of a
+/// Hashes keys to 128 bits. The seeds are random, so no client can choose two keys with the same hash, and by chance no two of a
 /// billion keys have one.
 struct KeyHasher([RandomState; 2]);
 
@@ -74,10 +74,10 @@ impl Changes {
     /// # Errors
     /// An I/O error of a temporary file.
     pub fn resolve(self, dir: &Path) -> io::Result<Replaced> {
-        let mut live_keys = 0;
+        let (mut live_keys, mut newest) = (0, HashMap::new());
         let resolve = |changes: BufWriter<File>| {
             let mut answers = BufWriter::new(tempfile::tempfile_in(dir)?);
-            live_keys += resolve_part(rewound(changes)?, &mut answers)?;
+            live_keys += resolve_part(rewound(changes)?, &mut newest, &mut answers)?;
             rewound(answers)
         };
         let parts = self
@@ -90,8 +90,13 @@ impl Changes {
 }
 
 /// Writes an answer for each change: the replaced version, or revision 0. Returns the number of keys that are left.
-fn resolve_part(mut changes: BufReader<File>, answers: &mut impl Write) -> io::Result<u64> {
-    let mut newest: HashMap<[u8; 16], Revision> = HashMap::new();
+/// All parts use the same map `newest`, so that it grows only once.
+fn resolve_part(
+    mut changes: BufReader<File>,
+    newest: &mut HashMap<[u8; 16], Revision>,
+    answers: &mut impl Write,
+) -> io::Result<u64> {
+    newest.clear();
     while !changes.fill_buf()?.is_empty() {
         let key = read_array(&mut changes)?;
         let revision = decode(read_array(&mut changes)?);

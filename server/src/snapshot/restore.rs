@@ -229,7 +229,8 @@ impl Batch {
 
     /// Returns the rows with their payloads, and becomes empty.
     fn take(&mut self) -> Vec<Row> {
-        let mut payloads = Bytes::from(mem::take(&mut self.payloads));
+        let next = Vec::with_capacity(self.payloads.capacity());
+        let mut payloads = Bytes::from(mem::replace(&mut self.payloads, next));
         for (row, length) in self.rows.iter_mut().zip(self.lengths.drain(..)) {
             row.payload = payloads.split_to(length);
         }
