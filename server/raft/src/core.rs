@@ -158,7 +158,7 @@ impl Core {
         }
         let serving = ServerContext {
             raft: raft.clone(),
-            log,
+            log: log.clone(),
             queue: self.queue.clone(),
             reads: self.reads,
             reader: self.reader,
@@ -170,6 +170,7 @@ impl Core {
         let serving = tokio::spawn(serving);
         tokio::spawn(self.rounds.run(ReadContext {
             raft: raft.clone(),
+            log,
             peers: peers.clone(),
             leading: leading.clone(),
             member_state: self.member_state.clone(),
@@ -283,14 +284,11 @@ fn failed(error: impl std::fmt::Display) -> StartError {
 
 /// Waits until openraft's core ends, and returns the reason.
 async fn ended(raft: &Raft) -> String {
-    let mut metrics = raft.metrics();
-    loop {
-        let running = metrics.borrow_watched().running_state.clone();
-        if let Err(reason) = running {
-            return reason.to_string();
-        }
-        if metrics.changed().await.is_err() {
-            return "the raft core panicked".to_owned();
-        }
+    // The core closes this channel when it ends. The full metrics would wake this task for every message.
+    let mut roles = raft.server_metrics();
+    while roles.changed().await.is_ok() {}
+    match &raft.metrics().borrow_watched().running_state {
+        Err(reason) => reason.to_string(),
+        Ok(()) => "the raft core panicked".to_owned(),
     }
 }

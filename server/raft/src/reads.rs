@@ -23,6 +23,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::leadership::{Leader, Leadership};
+use crate::log_storage::LogReader;
 use crate::member_state::{MemberState, Position, position_after};
 use crate::peers::{Peers, translate};
 use crate::quorum_check::LeaderVote;
@@ -82,6 +83,7 @@ impl Reads {
 /// What the rounds need from other parts of the member.
 pub(crate) struct ReadContext {
     pub(crate) raft: Raft,
+    pub(crate) log: LogReader,
     pub(crate) peers: Peers,
     pub(crate) leading: watch::Receiver<Leadership>,
     pub(crate) member_state: Arc<MemberState>,
@@ -116,6 +118,12 @@ impl ReadRounds {
         let mut overdue = tokio::time::interval(context.patience);
         loop {
             if round.is_none() && retry_at.is_none() && !next.is_empty() {
+                // Reads that are still in the channel would need a round of their own.
+                while next.len() < WAITING_READS
+                    && let Ok(ask) = self.0.try_recv()
+                {
+                    next.push((Instant::now(), ask));
+                }
                 asked = std::mem::take(&mut next);
                 if !matches!(context.leading.borrow().leader, Leader::Me { .. }) {
                     asked = answer_members(asked, None);
@@ -251,18 +259,20 @@ impl ReadContext {
                     }
                 })
             }
-            Leader::Other { id, .. } => Box::pin(async move {
-                let vote = raft.with_raft_state(|state| translate::vote(state.vote_ref()));
-                let vote = Some(vote.await.ok()?);
-                let connections = peers.connections(id);
-                let call = connections
-                    .calls
-                    .call(ask::What::ReadIndex(ReadIndex { vote }));
-                match tokio::time::timeout(2 * patience, call).await {
-                    Ok(Ok(answer::What::ReadIndex(position))) => Some(position),
-                    _ => None,
-                }
-            }),
+            Leader::Other { id, .. } => {
+                // The vote on disk counts, because this member gives its vote to a candidate only once it is there.
+                let vote = self.log.saved_vote().as_ref().map(translate::vote);
+                Box::pin(async move {
+                    let connections = peers.connections(id);
+                    let call = connections
+                        .calls
+                        .call(ask::What::ReadIndex(ReadIndex { vote }));
+                    match tokio::time::timeout(2 * patience, call).await {
+                        Ok(Ok(answer::What::ReadIndex(position))) => Some(position),
+                        _ => None,
+                    }
+                })
+            }
             Leader::Unknown => Box::pin(std::future::ready(None)),
         }
     }

@@ -175,7 +175,7 @@ impl Command {
         match self {
             Self::Call(_, answer) => drop(answer.send(Err(error.clone()))),
             Self::OpenLog(_, events) => drop(events.send(LogEvent::Ended(error.clone()))),
-            // The session was last_warning when it ended.
+            // The session was told when it ended.
             Self::Append(..) => {}
         }
     }
