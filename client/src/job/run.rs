@@ -99,7 +99,7 @@ impl JobRun {
                 Err(error) => return Err(error),
             }
         }
-        // The result is recorded, so nobody asks for this lease any more.
+        // The result is recorded, so no client asks for this lease any more.
         let _ = self.session.close().await;
         Ok(())
     }

@@ -75,7 +75,7 @@ impl Ahead {
 mod tests {
     use super::*;
 
-    /// The second in the queue of "a", "b" and "c", where `permits` may hold the lock.
+    /// An entry behind `older`, where `permits` may hold the lock.
     fn behind(older: &[&'static str], permits: usize) -> Ahead {
         Ahead {
             revision: 5,
