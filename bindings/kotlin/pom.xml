@@ -13,6 +13,9 @@
       <url>https://www.apache.org/licenses/LICENSE-2.0</url>
     </license>
   </licenses>
+  <developers>
+    <developer><name>The Keystead authors</name></developer>
+  </developers>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -20,6 +23,7 @@
     <coroutines.version>1.11.0</coroutines.version>
     <junit.version>5.14.4</junit.version>
     <java.release>17</java.release>
+    <skipTests>false</skipTests>
   </properties>
 
   <dependencies>
@@ -69,11 +73,14 @@
         <executions>
           <execution>
             <id>native-library</id>
-            <phase>generate-resources</phase>
+            <phase>generate-sources</phase>
             <goals><goal>exec</goal></goals>
             <configuration>
               <executable>${project.basedir}/native</executable>
-              <arguments><argument>${project.build.directory}</argument></arguments>
+              <arguments>
+                <argument>${project.build.directory}</argument>
+                <argument>${skipTests}</argument>
+              </arguments>
             </configuration>
           </execution>
         </executions>
@@ -95,7 +102,10 @@
             <phase>process-sources</phase>
             <goals><goal>compile</goal></goals>
             <configuration>
-              <sourceDirs><sourceDir>src/main/kotlin</sourceDir></sourceDirs>
+              <sourceDirs>
+                <sourceDir>src/main/kotlin</sourceDir>
+                <sourceDir>${project.build.directory}/generated-sources/uniffi</sourceDir>
+              </sourceDirs>
             </configuration>
           </execution>
           <execution>

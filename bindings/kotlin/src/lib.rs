@@ -12,6 +12,7 @@
 
 mod arguments;
 mod auth;
+mod blocks;
 mod cache;
 mod calls;
 mod client;
@@ -35,3 +36,5 @@ mod stm;
 mod txn;
 mod update;
 mod watch;
+
+uniffi::setup_scaffolding!();

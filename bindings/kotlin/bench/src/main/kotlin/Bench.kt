@@ -12,6 +12,7 @@ import java.util.concurrent.atomic.AtomicInteger
 import kotlin.time.measureTime
 
 private const val IN_FLIGHT = 100
+private const val ROUNDS = 7
 private const val READS = 100_000
 private const val EVENTS = 1_000_000
 private const val CACHED_READS = 20_000_000
@@ -23,22 +24,21 @@ fun main(args: Array<String>) = runBlocking {
         io.etcd.jetcd.Client.builder().endpoints(url).build().use { other ->
             val key = ByteSequence.from("k".toByteArray())
             // In turns, so that both warm up and meet the same load.
-            repeat(6) {
-                reads("keystead") { client.get("k") }
-                reads("jetcd") { other.kvClient.get(key).await() }
-            }
+            val rounds = List(ROUNDS) { readRate { client.get("k") } to readRate { other.kvClient.get(key).await() } }
+            val (ours, theirs) = rounds.unzip().toList().map { it.sorted()[ROUNDS / 2] }
+            println("get, $IN_FLIGHT in flight: %.0f/s, jetcd %.0f/s, %.1fx".format(ours, theirs, ours / theirs))
         }
         replay(client)
         cachedReads(client)
     }
 }
 
-private suspend fun reads(name: String, read: suspend () -> Unit) {
+private suspend fun readRate(read: suspend () -> Unit): Double {
     val left = AtomicInteger(READS)
     val time = measureTime {
         coroutineScope { repeat(IN_FLIGHT) { launch { while (left.decrementAndGet() >= 0) read() } } }
     }
-    println("get, $IN_FLIGHT in flight, $name: ${(READS / time.inWholeMicroseconds.toDouble() * 1e6).toInt()}/s")
+    return READS * 1e6 / time.inWholeMicroseconds
 }
 
 private suspend fun replay(client: Client) {

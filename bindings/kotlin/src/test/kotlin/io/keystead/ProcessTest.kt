@@ -22,7 +22,7 @@ class ProcessTest(kind: Kind) : Scenarios(kind) {
     private fun end(process: Process): List<String> {
         val printed = process.inputReader().readLines()
         assertEquals(0, process.waitFor(), printed.joinToString("\n"))
-        assertFalse(printed.any { "at io.keystead.internal.Native.keystead_" in it }, printed.joinToString("\n"))
+        assertFalse(printed.any { "at io.keystead." in it && "(Native Method)" in it }, printed.joinToString("\n"))
         return printed
     }
 

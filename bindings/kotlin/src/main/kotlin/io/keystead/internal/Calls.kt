@@ -1,15 +1,15 @@
 package io.keystead.internal
 
-import com.sun.jna.Pointer
+import io.keystead.internal.uniffi.runMethod
+import io.keystead.internal.uniffi.submitRequests
+import io.keystead.internal.uniffi.waitForReplies
 import kotlinx.coroutines.suspendCancellableCoroutine
 import java.nio.ByteBuffer
-import java.nio.ByteOrder
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.atomic.AtomicBoolean
 import java.util.concurrent.atomic.AtomicLong
 import kotlin.concurrent.thread
-import com.sun.jna.Native as Jna
 
 /**
  * The calls under way. Requests that come together cross to the native library together, and so do replies. One daemon thread takes the
@@ -22,9 +22,6 @@ internal object Calls {
     /** Requests with their tokens that no thread has submitted yet. */
     private val waiting = ConcurrentLinkedQueue<ByteBuffer>()
     private val submitting = AtomicBoolean()
-
-    /** Belongs to the thread that has set [submitting]. */
-    private var batch = directBuffer(FIRST_BATCH_BYTES)
 
     init {
         thread(name = "keystead-replies", isDaemon = true, block = ::takeReplies)
@@ -61,21 +58,19 @@ internal object Calls {
     }
 
     private fun submitBatch() {
-        batch.clear()
-        while (batch.position() < MOST_BATCH_BYTES) {
+        val batch = ArrayList<ByteBuffer>()
+        var bytes = 0L
+        while (bytes < MOST_BATCH_BYTES) {
             val request = waiting.poll() ?: break
-            if (batch.remaining() < request.remaining()) {
-                batch = directBuffer(maxOf(batch.capacity() * 2, batch.position() + request.remaining())).put(batch.flip())
-            }
-            batch.put(request)
+            batch += request
+            bytes += request.remaining()
         }
-        Native.keystead_submit(Pointer.nativeValue(Jna.getDirectBufferPointer(batch)), batch.position().toLong())
-        if (batch.capacity() > MOST_BATCH_BYTES) batch = directBuffer(FIRST_BATCH_BYTES)
+        if (batch.isNotEmpty()) submitRequests(blockOf(batch))
     }
 
     private fun takeReplies() {
         while (true) {
-            readBlock(Native.keystead_wait()) { replies ->
+            readBlock(waitForReplies()) { replies ->
                 while (replies.hasRemaining()) settle(Reply.from(replies))
             }
         }
@@ -90,20 +85,6 @@ internal object Calls {
             Thread.currentThread().run { uncaughtExceptionHandler.uncaughtException(this, bug) }
         }
     }
-
-    /** Reads a block of replies and frees it. */
-    inline fun <T> readBlock(block: Long, read: (ByteBuffer) -> T): T {
-        try {
-            val pointer = Pointer(block)
-            return read(pointer.getByteBuffer(Long.SIZE_BYTES.toLong(), pointer.getLong(0)).order(ByteOrder.LITTLE_ENDIAN))
-        } finally {
-            Native.keystead_free(block)
-        }
-    }
-
-    private fun directBuffer(bytes: Int) = ByteBuffer.allocateDirect(bytes)
-
-    private const val FIRST_BATCH_BYTES = 1 shl 16
 
     /** A larger batch would delay its first request. */
     private const val MOST_BATCH_BYTES = 1 shl 20
@@ -123,8 +104,4 @@ private suspend fun Request.reply(): Reply = suspendCancellableCoroutine { conti
 }
 
 /** Runs a method that sends nothing, on this thread. */
-internal inline fun <T> Request.now(answer: Reply.() -> T): T {
-    val request = called()
-    val reply = Calls.readBlock(Native.keystead_call(request, request.size.toLong())) { Reply.from(it) }
-    return reply.read(answer)
-}
+internal inline fun <T> Request.now(answer: Reply.() -> T): T = readBlock(runMethod(blockOf(listOf(called()))), Reply::from).read(answer)

@@ -68,7 +68,7 @@ internal class Request(method: String) {
     }
 
     /** The method and its arguments, without a token. */
-    fun called(): ByteArray = buffer.array().copyOfRange(METHOD, buffer.position())
+    fun called(): ByteBuffer = buffer.slice(METHOD, buffer.position() - METHOD)
 
     private fun room(size: Int): ByteBuffer {
         if (buffer.remaining() < size) {
