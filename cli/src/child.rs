@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 
-use crate::command_error::Result;
+use crate::command_error::{CommandError, Exit, Result};
 
 /// The signals that ask this program to stop: SIGINT and SIGTERM.
 pub struct StopSignals {
@@ -47,10 +47,13 @@ impl RunningProgram {
     ///
     /// # Errors
     /// It could not be started.
-    pub fn start(command: &mut Command) -> std::io::Result<RunningProgram> {
+    pub fn start(command: &mut Command) -> Result<RunningProgram> {
         // Listen before the program starts, so that its end is not missed.
         let children = signal(SignalKind::child())?;
-        let child = command.spawn()?;
+        let child = command.spawn().map_err(|error| {
+            let message = format!("exec: {:?}: {error}", command.get_program());
+            CommandError::new(Exit::Error, message)
+        })?;
         Ok(RunningProgram { child, children })
     }
 

@@ -7,6 +7,18 @@ use std::time::Duration;
 /// # Errors
 /// Go's messages, such as `time: invalid duration "…"`.
 pub fn parse(text: &str) -> Result<Duration, String> {
+    parse_units(text, false)
+}
+
+/// Also accepts days (`7d`), for options that etcd does not have.
+///
+/// # Errors
+/// Those of [`parse`].
+pub fn parse_with_days(text: &str) -> Result<Duration, String> {
+    parse_units(text, true)
+}
+
+fn parse_units(text: &str, with_days: bool) -> Result<Duration, String> {
     let invalid = || format!("time: invalid duration {text:?}");
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     if rest == "0" {
@@ -32,6 +44,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
             "s" => 1e9,
             "m" => 60e9,
             "h" => 3600e9,
+            "d" if with_days => 86_400e9,
             "" => return Err(format!("time: missing unit in duration {text:?}")),
             unit => return Err(format!("time: unknown unit {unit:?} in duration {text:?}")),
         };
@@ -70,6 +83,7 @@ mod tests {
             "5",
             "-1s",
             "1x",
+            "1d",
             "s",
             ".s",
             "1..5s",

@@ -130,3 +130,33 @@ async fn a_program_that_cannot_start_or_leaves_a_daemon_behind_does_not_stop_a_j
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_mistaken_job_is_explained_and_does_not_use_up_the_period() {
+    on_each(async |server| {
+        for (arguments, expected, cause) in [
+            ("--every 1h x echo --retry", 128, "`--` and a program"),
+            ("--every 1h -- echo ran", 128, "the name of a job"),
+            ("--every 60 x -- true", 1, "such as 30s"),
+            ("--every 0 x -- true", 1, "a second or more"),
+            ("--every 1h x -- no-such-program", 127, "not found in /"),
+            ("--every 1h x -- ./Cargo.toml", 126, "not executable"),
+        ] {
+            let mut once = command(server, ["once"]);
+            once.args(arguments.split(' ')).env_remove("PATH");
+            let (code, _, errors) = told(once.output().await);
+            assert!(
+                code == expected && errors.contains(cause),
+                "{arguments}: {code}, {errors}"
+            );
+        }
+        let mut once = command(server, "once --every 7d x -- echo ran".split(' '));
+        assert_eq!(
+            told(once.env_remove("PATH").output().await),
+            line(0, "ran\n", "")
+        );
+        let (_, listed, _) = run(server, "once --list").await;
+        assert!(listed.contains("every 168h"), "{listed}");
+    })
+    .await;
+}

@@ -38,7 +38,7 @@ pub struct Lock {
     #[arg(long = "try")]
     no_wait: bool,
     /// Wait at most this long for the lock, then exit with 75
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_with_days)]
     timeout: Option<Duration>,
     /// Show who holds the locks whose names begin with NAME, and who waits for them
     #[arg(long)]
@@ -137,10 +137,7 @@ async fn run(program: &[OsString], guard: &LockGuard, signals: &mut StopSignals)
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(guard.key()))
         .env("ETCD_LOCK_REV", guard.fencing_token().to_string())
         .stdin(Stdio::null());
-    let mut running = RunningProgram::start(&mut command).map_err(|error| {
-        let name = program[0].to_string_lossy();
-        CommandError::new(Exit::Error, format!("exec: {name:?}: {error}"))
-    })?;
+    let mut running = RunningProgram::start(&mut command)?;
     let status = tokio::select! {
         status = running.run(signals) => status?,
         loss = guard.lost() => {

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -29,22 +29,33 @@ const KEPT_BYTES: usize = 8192;
 /// output open for ever.
 const REST_OF_OUTPUT: Duration = Duration::from_secs(1);
 
+/// The shell's exit code for a program that it cannot start.
+const CANNOT_START: u8 = 126;
+
 /// The shell's exit code for a program that it does not find.
 const NOT_FOUND: u8 = 127;
+
+/// Where the C library looks for a program if PATH is not set.
+const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
 /// Runs a program once in each period, on whichever host starts it first
 #[derive(Args)]
 #[command(after_help = "\
 Start it on every host, for example from cron. The first one runs the program, and the others do nothing. The server measures the period, so the hosts' clocks may differ.
-The command ends with the program's exit code, or with 0 if it had nothing to do. Put `--` before the program's options.
+The command ends with the program's exit code, or with 0 if it had nothing to do.
 
 Example: keystead once --every 1h report -- make report")]
 pub struct Once {
-    /// The name of the job, and the program to run. With --list, the beginning of the jobs' names
-    #[arg(value_names = ["JOB", "PROGRAM"], num_args = 0..)]
-    args: Vec<OsString>,
-    /// The length of the period, such as 10m or 24h
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    /// The name of the job. With --list, the beginning of the jobs' names
+    job: Option<OsString>,
+    /// Words that are no option, if `--` was forgotten
+    #[arg(hide = true)]
+    stray: Vec<OsString>,
+    /// The program to run, and its arguments
+    #[arg(last = true)]
+    program: Vec<OsString>,
+    /// The length of the period, such as 10m, 1h or 7d
+    #[arg(long, value_name = "DURATION", value_parser = period)]
     every: Option<Duration>,
     /// Run again in the same period if the last run failed or its host died
     #[arg(long)]
@@ -57,19 +68,18 @@ pub struct Once {
 impl Once {
     pub async fn run(self, context: Context) -> Result<()> {
         if self.list {
-            let prefix = self.args.first().map(|prefix| bytes(prefix));
+            let prefix = self.job.as_deref().map(bytes);
             let jobs = context.client.jobs(prefix.unwrap_or_default()).await?;
             return context.print(&Answer::Jobs(&jobs));
         }
-        let ([name, program, arguments @ ..], Some(every)) = (&self.args[..], self.every) else {
-            let usage = "once takes --every, the name of a job and a program";
+        let (Some(every), Some(name), [], [program, arguments @ ..]) =
+            (self.every, &self.job, &self.stray[..], &self.program[..])
+        else {
+            let usage = "once takes --every DURATION, the name of a job, `--` and a program";
             return Err(CommandError::arguments(usage));
         };
         // A host that lacks the program must not use up the period.
-        if !is_installed(program) {
-            let message = format!("exec: {:?}: not found", program.to_string_lossy());
-            return Err(CommandError::new(Exit::Program(NOT_FOUND), message));
-        }
+        check_installed(program)?;
         let mut signals = StopSignals::listen()?;
         let client = context.client_for(Some(program))?;
         let job = client.job(bytes(name), every);
@@ -97,6 +107,12 @@ impl Once {
     }
 }
 
+fn period(text: &str) -> Result<Duration, &'static str> {
+    let period = duration::parse_with_days(text).ok();
+    let period = period.filter(|period| period.as_secs() > 0);
+    period.ok_or("expected a second or more, such as 30s, 10m, 1h30m or 7d")
+}
+
 /// Tells people at a terminal about the run because of which there is nothing to do.
 async fn say_why(client: &Client, name: &OsStr) -> Result<()> {
     if io::stderr().is_terminal() {
@@ -108,14 +124,27 @@ async fn say_why(client: &Client, name: &OsStr) -> Result<()> {
     Ok(())
 }
 
-/// Whether the program can be started.
-fn is_installed(program: &OsStr) -> bool {
-    let can_run = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
-    if program.as_bytes().contains(&b'/') {
-        return can_run(Path::new(program));
+/// Checks that the program is an executable file.
+fn check_installed(program: &OsStr) -> Result<()> {
+    let path = std::env::var_os("PATH").unwrap_or_else(|| DEFAULT_PATH.into());
+    let (mut files, missing) = if program.as_bytes().contains(&b'/') {
+        (vec![PathBuf::from(program)], "no such file".to_owned())
+    } else {
+        let files = std::env::split_paths(&path).map(|directory| directory.join(program));
+        (files.collect(), format!("not found in {}", path.display()))
+    };
+    files.retain(|file| file.is_file());
+    if files
+        .iter()
+        .any(|file| access(file, Access::EXEC_OK).is_ok())
+    {
+        return Ok(());
     }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|directory| can_run(&directory.join(program)))
+    let (code, message) = match files.first() {
+        Some(file) => (CANNOT_START, format!("exec: {file:?}: not executable")),
+        None => (NOT_FOUND, format!("exec: {program:?}: {missing}")),
+    };
+    Err(CommandError::new(Exit::Program(code), message))
 }
 
 /// Runs the program, passes its output on, and returns its exit code and the end of its output.
@@ -152,7 +181,7 @@ async fn execute(command: &mut Command, signals: &mut StopSignals) -> (u8, Vec<u
         ),
         Err(error) => {
             anstream::eprintln!("Error: {}", error.message());
-            (NOT_FOUND, error.message().as_bytes().to_vec())
+            (CANNOT_START, error.message().as_bytes().to_vec())
         }
     }
 }
