@@ -184,8 +184,10 @@ pub fn run(program: &'static str, args: Vec<OsString>) -> ExitCode {
 pub fn print(text: &[u8]) -> ExitCode {
     let mut out = io::stdout().lock();
     match out.write_all(text).and_then(|()| out.flush()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => CommandError::from(error).report(&[]),
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            CommandError::from(error).report(&[])
+        }
+        _ => ExitCode::SUCCESS,
     }
 }
 

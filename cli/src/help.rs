@@ -9,6 +9,9 @@ use clap::{Arg, ArgAction, Command};
 use crate::command_line::{SWITCH_VALUE, definition, print};
 use crate::version;
 
+/// Commands of Redis, ZooKeeper and etcdctl 2, and the commands that do the same here.
+const SYNONYMS: [(&str, &str); 4] = [("set", "put"), ("rm", "del"), ("ls", "get"), ("ls", "list")];
+
 /// Reports why the arguments run no command. The exit code is etcdctl's: 0 if help was printed, also for a command group
 /// without a subcommand.
 pub fn refuse(program: &'static str, args: &[OsString], mut error: clap::Error) -> ExitCode {
@@ -97,7 +100,13 @@ fn suggest(program: &'static str, args: &[OsString], error: &mut clap::Error) {
         group.find_subcommand(arg).unwrap_or(group)
     });
     let names = group.get_subcommands().map(Command::get_name);
-    if let Some(name) = nearest(unknown, names) {
+    let synonym = SYNONYMS
+        .iter()
+        .find(|(word, name)| word == unknown && group.find_subcommand(name).is_some());
+    if let Some(name) = synonym
+        .map(|(_, name)| *name)
+        .or_else(|| nearest(unknown, names))
+    {
         let suggestion = ContextValue::Strings(vec![name.to_owned()]);
         error.insert(ContextKind::SuggestedSubcommand, suggestion);
     }
@@ -126,6 +135,8 @@ mod tests {
             ("gte k", "'get'"),
             ("lokc x", "'lock'"),
             ("delete k", "'del'"),
+            ("set k v", "'put'"),
+            ("member ls", "'list'"),
             ("lease grnt 5", "'grant'"),
             ("--hex member lits", "'list'"),
             ("frobnicate", ""),

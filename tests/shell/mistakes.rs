@@ -43,19 +43,13 @@ async fn a_command_with_a_time_limit_waits_for_a_server_that_starts() {
     assert_eq!(told(put), (0, "OK\n".to_owned(), String::new()));
 }
 
-#[tokio::test]
-async fn a_reader_that_closes_the_pipe_causes_no_error() {
+#[test]
+fn a_reader_that_closes_the_pipe_causes_no_error() {
     for line in ["completion bash", "version", "--version", "--help"] {
-        // `true` reads nothing.
-        let pipe = format!("\"$0\" {line} | true");
-        let (code, output, errors) = told(
-            Command::new("sh")
-                .arg("-c")
-                .arg(pipe)
-                .arg(keystead())
-                .output()
-                .await,
-        );
+        let (reader, writer) = std::io::pipe().expect("a pipe");
+        drop(reader);
+        let mut command = std::process::Command::new(keystead());
+        let (code, output, errors) = told(command.args(line.split(' ')).stdout(writer).output());
         assert_eq!(
             (code, output.as_str(), errors.as_str()),
             (0, "", ""),
