@@ -105,7 +105,7 @@ pub unsafe extern "C" fn ks_job_start(
     // SAFETY: the program passes valid bytes, as the header says.
     prepare(|| unsafe {
         let name = arguments::name(name.read()?)?;
-        let every = arguments::ttl(time(every_ms)?.unwrap_or_default())?;
+        let every = arguments::period(time(every_ms)?.unwrap_or_default())?;
         Ok(handles::get(client)?.start_job(name, every, retry.is_set()))
     })
 }

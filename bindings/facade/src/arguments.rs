@@ -33,6 +33,12 @@ pub fn ttl(ttl: Duration) -> Result<Duration> {
     Ok(ttl)
 }
 
+/// The period of a job, which a lease measures.
+pub fn period(period: Duration) -> Result<Duration> {
+    ttl(period)
+        .map_err(|_| Refused::Value("the period of a job must be at least one second".into()))
+}
+
 /// The number of permits of a semaphore.
 pub fn permits(permits: i64) -> Result<NonZeroU32> {
     let permits = u32::try_from(permits).ok().and_then(NonZeroU32::new);

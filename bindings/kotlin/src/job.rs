@@ -16,7 +16,7 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
     Ok(Some(match verb {
         "start" => {
             let client: Client = args.object()?;
-            let (name, every) = (args.name()?, arguments::ttl(args.duration()?)?);
+            let (name, every) = (args.name()?, arguments::period(args.duration()?)?);
             client.start_job(name, every, args.flag()?).into()
         }
         "finish" => {

@@ -3,13 +3,13 @@
 use std::time::UNIX_EPOCH;
 
 use keystead_facade as facade;
-use keystead_facade::{JobState, JobStatus, LockClient, LockQueue, Process};
+use keystead_facade::{JobState, JobStatus, LockClient, LockQueue, Process, arguments};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::list;
-use crate::args::{Data, Ttl};
+use crate::args::{Data, Length, refused};
 use crate::call::Call;
 use crate::client::Client;
 use crate::lock::name;
@@ -26,8 +26,9 @@ impl From<facade::JobRun> for JobRun {
 
 #[pymethods]
 impl Client {
-    fn start_job(&self, name: Data, every: Ttl, retry: bool) -> PyResult<Call> {
-        Ok(self.0.start_job(self::name(name)?, every.0, retry).into())
+    fn start_job(&self, name: Data, every: Length, retry: bool) -> PyResult<Call> {
+        let every = arguments::period(every.0).map_err(refused)?;
+        Ok(self.0.start_job(self::name(name)?, every, retry).into())
     }
 
     fn jobs(&self, prefix: Data) -> Call {

@@ -50,7 +50,7 @@ async def test_a_forgotten_await_is_reported(keystead_server: Server) -> None:
             client.put("k", "v")  # type: ignore[unused-coroutine]
         with pytest.warns(RuntimeWarning), pytest.raises(TypeError, match="`await` is missing"):
             print("taken" if client.try_lock("free") else "held")  # type: ignore[truthy-bool]
-        with pytest.warns(RuntimeWarning), pytest.raises(AttributeError):
+        with pytest.warns(RuntimeWarning), pytest.raises(AttributeError, match="`await` is missing"):
             print(client.get("k").value)  # type: ignore[attr-defined]
 
 

@@ -58,3 +58,16 @@ def test_a_job_runs_once_in_a_period(face, client, other):
 def test_a_job_cannot_be_taken_for_its_run(client):
     with pytest.raises(TypeError, match=r"with client\.job"):
         assert client.job("report", every="1h")
+
+
+@pytest.mark.parametrize(("output", "recorded"), [(42, "42"), (b"rows", "rows"), ("caf\udce9", "caf\\udce9")])
+def test_a_run_is_recorded_with_any_output(client, output, recorded):
+    with client.job("report", every="1d") as run:
+        run.output = output
+    [status] = client.jobs()
+    assert (status.exit_code, status.output) == (0, recorded)
+
+
+def test_a_period_below_a_second_is_refused(client):
+    with pytest.raises(ValueError, match="the period of a job"), client.job("report", every=0):
+        pass

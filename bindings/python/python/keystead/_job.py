@@ -19,11 +19,13 @@ class JobRun:
 
     def _result(self, error):
         """The exit code and the output to record when the block has ended with `error`."""
+        # The work is done, so no type of output may prevent the record.
+        output = self.output.decode(errors="replace") if isinstance(self.output, bytes) else str(self.output)
         if error is None:
-            return 0, self.output
-        if isinstance(error, SystemExit) and not isinstance(error.code, str):
-            return (error.code or 0) & 0xFF, self.output
-        return 1, self.output + "".join(traceback.format_exception(error))
+            return 0, output
+        if isinstance(error, SystemExit) and isinstance(error.code, int | None):
+            return (error.code or 0) & 0xFF, output
+        return 1, output + "".join(traceback.format_exception(error))
 
 
 class JobVerbs:
@@ -43,7 +45,9 @@ class JobVerbs:
         return self._entered
 
     def _finish(self, error):
-        return self._native.finish(*self._entered._result(error))
+        code, output = self._entered._result(error)
+        # File names that are not UTF-8 have lone surrogates.
+        return self._native.finish(code, output.encode(errors="backslashreplace"))
 
 
 class Job(JobVerbs, Blocking):

@@ -12,8 +12,11 @@ import os
 import sys
 import weakref
 from collections.abc import Coroutine
+from typing import NoReturn
 
 from . import _native
+
+_AWAIT_IS_MISSING = "`await` is missing: this is a call that has not run, not its result"
 
 
 class Blocking:
@@ -79,7 +82,10 @@ class Awaited(Coroutine):
         return self._running.__await__()
 
     def __bool__(self):
-        raise TypeError("`await` is missing: this is a call that has not run, not its result")
+        raise TypeError(_AWAIT_IS_MISSING)
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise AttributeError(f"no attribute {name!r}; {_AWAIT_IS_MISSING}")
 
 
 class Opening(Awaited):
