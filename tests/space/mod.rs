@@ -1,6 +1,7 @@
 //! A member on a full disk keeps all acknowledged writes, answers reads and refuses writes that need space, also after
 //! a kill -9. An operator frees space as with etcd: delete, compact, defragment, `etcdctl alarm disarm`.
 
+use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
@@ -11,6 +12,7 @@ use keystead_proto::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, DefragmentRequest, RangeResponse,
 };
 use keystead_tests::{Server, Unary, is_long, oracle};
+use rustix::fs::{IFlags, ioctl_getflags};
 use tempfile::TempDir;
 use tonic::Code;
 
@@ -97,6 +99,22 @@ async fn a_member_on_a_full_copy_on_write_disk_keeps_its_data_and_accepts_writes
         && let Some(disk) = SmallDisk::btrfs()
     {
         fill_and_recover(&disk).await;
+    }
+}
+
+/// New files inherit the flag of their directory. Without it, space that was reserved for the log does not stay reserved.
+#[tokio::test]
+async fn copy_on_write_is_off_for_the_log_and_the_store() {
+    let Some(disk) = SmallDisk::btrfs() else {
+        return;
+    };
+    let data = disk.path().join("data");
+    let mut server = Server::keystead_at(&data, &LIMITS);
+    server.restart().await;
+    for part in ["wal", "store"] {
+        let directory = File::open(data.join(part)).expect("the member created it");
+        let flags = ioctl_getflags(&directory).expect("btrfs has flags");
+        assert!(flags.contains(IFlags::NOCOW), "{part}: {flags:?}");
     }
 }
 
