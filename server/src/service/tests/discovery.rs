@@ -233,3 +233,16 @@ async fn the_first_name_server_decides_however_fast_the_second_is() {
     records.nameservers.push(public.address);
     stop(start(config).expect("the private name is found"));
 }
+
+/// A resolver that prefers fast servers would ask the second one after a slow answer.
+#[tokio::test]
+async fn a_slow_name_server_stays_the_first_for_later_lookups() {
+    let names = ["a.cluster.test", "b.cluster.test", "c.cluster.test"];
+    let records = names.map(|name| (name, vec![Ipv4Addr::LOCALHOST]));
+    let private = Dns::that_answers_after(Duration::from_millis(50), records.into());
+    let public = Dns::start(BTreeMap::new());
+    let resolver = keystead_dns::Dns::new(&[private.address, public.address]).expect("a resolver");
+    for name in names {
+        resolver.srv(name).await.expect("the private name is found");
+    }
+}
