@@ -252,6 +252,16 @@ async fn a_closed_client_refuses_every_call() {
     );
 }
 
+#[tokio::test]
+async fn one_text_may_name_several_endpoints_with_quotes_spaces_and_stray_commas() {
+    let fake = Fake::start(Vec::new()).await;
+    let url = fake.url();
+    let options = ConnectOptions::new([format!(" \"{url}\", '{url}/v3',, ")]);
+    assert_eq!(options.endpoints, [url.clone(), format!("{url}/v3")]);
+    let client = Client::lazy(options).expect("the URLs are valid");
+    client.put("k", "v").await.expect("the server answers");
+}
+
 /// A server that answers every connection with these bytes, without TLS or HTTP/2.
 async fn other_server(greeting: &'static [u8]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
