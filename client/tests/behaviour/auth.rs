@@ -180,6 +180,7 @@ async fn a_watch_with_a_rejected_token_continues_with_a_new_one() {
                     _ => say_all(&[created, event]),
                 }
             }
+            "Status" => Reply::Silence,
             method => unreachable!("a watch does not call {method}"),
         })
         .await;

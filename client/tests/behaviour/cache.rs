@@ -164,9 +164,11 @@ async fn a_cache_on_an_old_etcd_reads_its_keys_again_instead_of_trusting_a_progr
             }
         }
     };
-    let (synced, created) = tokio::join!(cache.sync(), answered);
-    assert_eq!(synced.expect("the cache caught up"), 12);
-    assert_eq!(cached(&cache), "12: a@12");
+    let synced = async {
+        assert_eq!(cache.sync().await.expect("the cache caught up"), 12);
+        assert_eq!(cached(&cache), "12: a@12");
+    };
+    let ((), created) = tokio::join!(synced, answered);
     assert_eq!(created.start_revision, 13);
 }
 

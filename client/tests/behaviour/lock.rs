@@ -17,6 +17,7 @@ use keystead_proto::mvccpb::{Event, KeyValue};
 
 use crate::fake::framed;
 use crate::member::{Call, Member, Reply, eventually, say, say_all};
+use crate::watch_server::LIMIT;
 
 /// The id of the granted lease, and the lock key that contains it.
 const LEASE: i64 = 0x2a;
@@ -298,7 +299,8 @@ async fn an_acquisition_with_an_unknown_outcome_is_repeated_and_finds_its_key() 
 async fn a_full_store_ends_an_acquisition_and_its_key_is_removed() {
     let member = member(|_, _| Reply::Fail(8, "etcdserver: mvcc: database space exceeded")).await;
     let client = member.client();
-    let failed = client.lock("locks/x").lock().await;
+    let failed = tokio::time::timeout(LIMIT, client.lock("locks/x").lock()).await;
+    let failed = failed.expect("the acquisition ends");
     let error = failed.err().expect("the store is full");
     assert_eq!(
         (error.kind, error.outcome),
