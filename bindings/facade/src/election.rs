@@ -48,9 +48,16 @@ impl Election {
     /// Campaigns and waits until this candidate is elected. Cancelling the call withdraws the candidate.
     ///
     /// # Errors
-    /// `LockTimeout`: the candidate was not elected within `limit`. See [`client::Election::campaign`].
+    /// `LockTimeout`: the candidate was not elected within `limit`. A limit of zero tries once. See [`client::Election::campaign`].
     pub fn campaign(&self, value: Bytes, limit: Option<Duration>) -> Call<Guard> {
         let (this, name) = (self.clone(), self.name.clone());
+        if limit == Some(Duration::ZERO) {
+            return Call::new(async move {
+                let won = this.get()?.try_campaign(value).await?;
+                let leadership = won.ok_or_else(|| not_free(&name, Duration::ZERO))?;
+                Ok(Guard::new(&this.client, Held::Leadership(leadership)))
+            });
+        }
         Call::new(async move {
             let leadership = this.get()?.campaign(value).await?;
             Ok(Guard::new(&this.client, Held::Leadership(leadership)))

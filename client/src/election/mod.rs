@@ -76,19 +76,30 @@ impl Election {
     /// # Errors
     /// See [`Lock::lock`](crate::Lock::lock).
     pub async fn campaign(&self, value: impl Into<Bytes>) -> Result<Leadership> {
+        let won = self.acquire(value.into(), WhenHeld::Wait).await?;
+        won.ok_or_else(|| {
+            Error::invalid_response("a waiting candidate was answered without the leadership")
+        })
+    }
+
+    /// Becomes the leader if there is none. Otherwise returns `None`.
+    ///
+    /// # Errors
+    /// See [`Election::campaign`].
+    pub async fn try_campaign(&self, value: impl Into<Bytes>) -> Result<Option<Leadership>> {
+        self.acquire(value.into(), WhenHeld::GiveUp).await
+    }
+
+    async fn acquire(&self, value: Bytes, when_held: WhenHeld) -> Result<Option<Leadership>> {
         let request = AcquireRequest {
             prefix: queue(&self.name),
             contenders: queue(&self.name),
             permits: 1,
-            value: value.into(),
-            when_held: WhenHeld::Wait,
+            value,
+            when_held,
         };
-        match acquire(&self.client, &self.session_source, request).await? {
-            Some(guard) => Ok(Leadership(guard)),
-            None => Err(Error::invalid_response(
-                "a waiting candidate was answered without the leadership",
-            )),
-        }
+        let acquired = acquire(&self.client, &self.session_source, request).await?;
+        Ok(acquired.map(Leadership))
     }
 
     /// The key of the current leader with the latest proclaimed value; `None` when there is no leader.
