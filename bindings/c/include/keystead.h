@@ -896,6 +896,10 @@ typedef struct ks_lock_options {
    * The lock belongs to this session, instead of one that the client shares between locks. Not together with `ttl_ms`.
    */
   struct ks_session *session;
+  /**
+   * Tries once, whatever `timeout_ms` is.
+   */
+  bool no_wait;
 } ks_lock_options;
 
 /**

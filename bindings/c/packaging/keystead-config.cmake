@@ -12,5 +12,5 @@ if(NOT TARGET keystead::keystead)
         IMPORTED_LOCATION "${_keystead_prefix}/lib/libkeystead.a"
         IMPORTED_LINK_INTERFACE_LANGUAGES C
         INTERFACE_INCLUDE_DIRECTORIES "${_keystead_prefix}/include"
-        INTERFACE_LINK_LIBRARIES "pthread;dl;m;gcc_s")
+        INTERFACE_LINK_LIBRARIES "pthread;dl;m")
 endif()

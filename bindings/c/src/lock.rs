@@ -5,7 +5,7 @@ use std::time::Duration;
 use keystead_facade as facade;
 use keystead_facade::{Bytes, Client, Result, Session, arguments};
 
-use crate::arguments::{Options, ks_bytes, options, time};
+use crate::arguments::{Options, flag, ks_bytes, options, time};
 use crate::call::{in_background, ks_call, prepare};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
@@ -38,6 +38,8 @@ pub struct ks_lock_options {
     pub ttl_ms: i64,
     /// The lock belongs to this session, instead of one that the client shares between locks. Not together with `ttl_ms`.
     pub session: *mut ks_session,
+    /// Tries once, whatever `timeout_ms` is.
+    pub no_wait: flag,
 }
 
 // SAFETY: it begins with its size, and has only numbers and pointers.
@@ -74,7 +76,10 @@ pub(crate) unsafe fn wanted(
         name: arguments::name(name)?,
         session,
         ttl,
-        timeout: time(given.timeout_ms)?,
+        timeout: match given.no_wait.is_set() {
+            true => Some(Duration::ZERO),
+            false => time(given.timeout_ms)?,
+        },
     })
 }
 

@@ -11,6 +11,8 @@
 #include <keystead/registry.hpp>
 #include <keystead/stm.hpp>
 
+#include <initializer_list>
+
 namespace keystead {
 
 class Client;
@@ -264,6 +266,10 @@ public:
     explicit Client(const std::string& endpoints, const ConnectOptions& options = {})
         : Client(connect(endpoints, options).wait()) {}
 
+    /// Connects to one of a list of endpoints.
+    explicit Client(std::initializer_list<std::string_view> endpoints, const ConnectOptions& options = {})
+        : Client(connect(endpoints, options).wait()) {}
+
     /// Connects with the `ETCDCTL_*` variables, as etcdctl does. Options take precedence over them.
     static Client from_env(ConnectOptions options = {}) {
         options.from_env = true;
@@ -273,6 +279,13 @@ public:
     /// Connects without waiting for that.
     static Call<Client> connect(const std::string& endpoints, const ConnectOptions& options = {}) {
         return {detail::connect(endpoints, options), detail::object<Client>};
+    }
+
+    /// Connects to one of a list of endpoints, without waiting for that.
+    static Call<Client> connect(std::initializer_list<std::string_view> endpoints, const ConnectOptions& options = {}) {
+        std::string joined;
+        for (const std::string_view endpoint : endpoints) joined.append(endpoint).append(",");
+        return connect(joined, options);
     }
 
     /// The same client, limited to the keys that begin with `prefix`.

@@ -4,14 +4,12 @@
 #include <keystead/session.hpp>
 #include <keystead/txn.hpp>
 
-#include <algorithm>
-
 namespace keystead {
 
 /// How a lock is taken.
 struct LockOptions {
     /// How long to wait until the lock is free. By default without a limit. After it the call fails with
-    /// `ErrorKind::LockTimeout`, and certainly holds nothing.
+    /// `ErrorKind::LockTimeout`, and certainly holds nothing. Zero tries once.
     std::optional<std::chrono::milliseconds> timeout = std::nullopt;
     /// How long the lock outlives a holder that was killed, at least a second. By default ten seconds.
     std::chrono::milliseconds ttl{};
@@ -21,8 +19,8 @@ struct LockOptions {
     ks_lock_options raw() const {
         ks_lock_options raw{};
         raw.size = sizeof raw;
-        // In C, 0 stands for no limit.
-        if (timeout) raw.timeout_ms = std::max<std::int64_t>(timeout->count(), 1);
+        if (timeout) raw.timeout_ms = timeout->count();
+        raw.no_wait = timeout && timeout->count() <= 0;
         raw.ttl_ms = ttl.count();
         if (session != nullptr) raw.session = session->handle();
         return raw;

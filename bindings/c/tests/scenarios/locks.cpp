@@ -31,6 +31,13 @@ SCENARIO(a_lease_ends_by_itself) {
     fails(ErrorKind::LeaseNotFound, client.put("k", "v", attached));
 }
 
+SCENARIO(a_timeout_of_zero_tries_once) {
+    const Lock held = client.lock("x", within(0ms));
+    fails(ErrorKind::LockTimeout, client.lock("x", within(0ms)));
+    const auto leader = client.election("e").campaign("first", within(0ms));
+    fails(ErrorKind::LockTimeout, client.election("e").campaign("second", within(0ms)));
+}
+
 SCENARIO(a_session_keeps_what_is_attached_to_it) {
     const Session session = client.session(6s);
     session.put("worker", "here");

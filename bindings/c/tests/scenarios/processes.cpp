@@ -64,6 +64,8 @@ SCENARIO(a_client_connects_to_whoever_answers) {
     const std::string nobody = "http://127.0.0.1:1", url = client.endpoints()[0];
     const Client here(nobody + "," + url, patient());
     expect(here.endpoints() == std::vector{nobody, url});
+    // Two pointers in braces would also make a `std::string`, of the memory between them.
+    expect(Client({nobody.c_str(), url.c_str()}, patient()).endpoints() == here.endpoints());
     for (int round = 0; round < 4; ++round) expect(!here.get("nothing"));
     const std::vector<std::string> synced = here.sync_endpoints();
     expect(synced.size() == 1 && !here.at(synced[0]).get("nothing"));
