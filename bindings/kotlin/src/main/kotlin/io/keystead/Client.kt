@@ -242,12 +242,12 @@ public class Client private constructor(reply: Reply) : AutoCloseable {
     /** Reads the members' client URLs from the cluster and uses them as endpoints from now on. */
     public suspend fun syncEndpoints(): List<String> = request("Client.syncEndpoints").await { list { text() } }
 
-    /** The same client, limited to the keys that start with [prefix]. It shares this client's connection and is closed with it. */
+    /** The same client, limited to the keys that start with [prefix]. Closing either closes both. */
     public fun namespace(prefix: String): Client = request("Client.namespace").text(prefix).now { Client(this) }
 
-    /** The same client with other call options. It shares this client's connection and is closed with it. */
+    /** The same client with other call options. Closing either closes both. */
     public fun withOptions(deadline: Duration? = null, requiresLeader: Boolean? = null): Client =
-        request("Client.withOptions").limit(deadline).optional(requiresLeader) { flag(it) }.now { Client(this) }
+        request("Client.withOptions").optional(deadline) { duration(it) }.optional(requiresLeader) { flag(it) }.now { Client(this) }
 
     /** Whether the client was closed. */
     public val closed: Boolean get() = handle.isClosed || request("Client.isClosed").now { flag() }
@@ -264,7 +264,12 @@ public class Client private constructor(reply: Reply) : AutoCloseable {
         if (handle.isClosed) return
         val ended = CountDownLatch(1)
         Calls.start(request("Client.close")) { ended.countDown() }
-        ended.await(CLOSE_LIMIT.inWholeMilliseconds, TimeUnit.MILLISECONDS)
+        try {
+            ended.await(CLOSE_LIMIT.inWholeMilliseconds, TimeUnit.MILLISECONDS)
+        } catch (_: InterruptedException) {
+            // The sessions end in the background.
+            Thread.currentThread().interrupt()
+        }
         handle.close()
     }
 

@@ -59,9 +59,9 @@ public open class ClientOptions internal constructor() {
         .optional(serverName) { text(it) }
         .optional(insecureSkipVerify) { flag(it) }
         .optional(namespace) { text(it) }
-        .limit(deadline)
+        .optional(deadline) { duration(it) }
         .optional(requiresLeader) { flag(it) }
-        .limit(dialTimeout)
+        .optional(dialTimeout) { duration(it) }
         .limit(syncInterval)
         .texts(nameservers)
 }

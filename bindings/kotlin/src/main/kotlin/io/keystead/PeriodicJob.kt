@@ -29,17 +29,17 @@ public class PeriodicJob internal constructor(
     /**
      * Runs [body] and records how it ended, unless the job runs already or has run in this period; then returns null.
      *
-     * An exception of [body] is recorded as the exit code 1, and thrown.
+     * An exception of [body] is recorded as the exit code 1, and thrown. For another exit code, [body] calls [JobRun.finish].
      */
     public suspend fun <T> run(body: suspend CoroutineScope.(JobRun) -> T): T? = start()?.use { run ->
         val result = try {
             coroutineScope { body(run) }
         } catch (failure: Throwable) {
-            run.output += failure
-            withContext(NonCancellable) { runCatching { run.finish(exitCode = 1) } }.onFailure(failure::addSuppressed)
+            run.output += if (run.output.isEmpty() || run.output.endsWith("\n")) "$failure" else "\n$failure"
+            withContext(NonCancellable) { runCatching { run.finishIfOpen(exitCode = 1) } }.onFailure(failure::addSuppressed)
             throw failure
         }
-        withContext(NonCancellable) { run.finish() }
+        withContext(NonCancellable) { run.finishIfOpen(exitCode = 0) }
         result
     }
 
@@ -66,6 +66,10 @@ public class JobRun internal constructor(reply: Reply) : AutoCloseable {
     public suspend fun finish(exitCode: Int = 0) {
         Request("Job.finish").long(handle.get()).long(exitCode.toLong()).text(output).done()
         handle.close()
+    }
+
+    internal suspend fun finishIfOpen(exitCode: Int) {
+        if (!handle.isClosed) finish(exitCode)
     }
 
     /** Ends the run. If it was not finished, it counts as died. */

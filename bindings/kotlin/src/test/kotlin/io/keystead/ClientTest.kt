@@ -11,6 +11,7 @@ import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
+import kotlin.time.Duration.Companion.INFINITE
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.minutes
 import kotlin.time.Duration.Companion.seconds
@@ -46,6 +47,21 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
         assertTrue(closed.closed && view.closed)
         failure(ErrorKind.CLOSED) { closed.get("k") }
         failure(ErrorKind.CLOSED) { view.get("k") }
+    }
+
+    @Test
+    fun an_interrupted_thread_closes_a_client_and_stays_interrupted() {
+        val closed = Client(url)
+        Thread.currentThread().interrupt()
+        closed.close()
+        assertTrue(Thread.interrupted() && closed.closed)
+    }
+
+    @Test
+    fun a_deadline_may_be_infinite() = scenario {
+        val patient = client.withOptions(deadline = INFINITE)
+        assertTrue(patient.deadline.inWholeDays > 365)
+        assertNull(patient.get("k"))
     }
 
     @Test

@@ -116,13 +116,15 @@ class LockTest(kind: Kind) : Scenarios(kind) {
         val job = client.job("report", 1.hours, retry = true)
         val thrown = runCatching {
             job.run<Unit> {
-                it.output = "begun\n"
+                it.output = "begun"
                 throw NumberFormatException("no rows")
             }
         }
         assertTrue(thrown.exceptionOrNull() is NumberFormatException)
         val failed = client.jobs().single()
         assertEquals(1 to "begun\njava.lang.NumberFormatException: no rows", failed.exitCode to failed.output)
+        job.run { it.finish(exitCode = 3) }
+        assertEquals(3, client.jobs().single().exitCode)
         // A cancelled run has failed, too.
         val running = CompletableDeferred<Unit>()
         val cancelled = launch {

@@ -30,8 +30,8 @@ import kotlin.time.toKotlinDuration
  * The client for Java. It has the methods of [io.keystead.Client], but calls return a [CompletableFuture], revisions and leases are `long`,
  * and durations those of `java.time`.
  *
- * Cancelling a future cancels its call; a write may have been applied by then. Futures complete and listeners run in Java's common
- * `ForkJoinPool`. What Kotlin returns as a `Flow` goes to a listener here: the future completes at the end, and cancelling it ends the flow.
+ * Cancelling a future cancels its call; a write may have been applied by then. Futures complete and listeners run on up to 256 threads,
+ * and may block. What Kotlin returns as a `Flow` goes to a listener here: the future completes at the end, and cancelling it ends the flow.
  *
  * ```java
  * try (var client = new Client("http://127.0.0.1:2379")) {
@@ -124,7 +124,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Watches keys. The watch has started when the future completes. */
     @JvmOverloads
     public fun openWatch(keys: Keys, options: Consumer<WatchOptions> = Consumer {}): CompletableFuture<Watch> =
-        future { Watch(client.openWatch(keys, options::accept)) }
+        opening { Watch(client.openWatch(keys, options::accept)) }
 
     /**
      * Watches keys until the future is cancelled. No change is lost or repeated, and every gap is an event.
@@ -137,13 +137,13 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** Copies keys into this process and keeps the copy up to date. The keys may have [mostBytes], 256 MiB by default. */
     @JvmOverloads
-    public fun cache(keys: Keys, mostBytes: Long = 0): CompletableFuture<Cache> = future { Cache(client.cache(keys, mostBytes)) }
+    public fun cache(keys: Keys, mostBytes: Long = 0): CompletableFuture<Cache> = opening { Cache(client.cache(keys, mostBytes)) }
 
     /** Grants a lease of 10 seconds and keeps it alive until the session is closed. */
-    public fun session(): CompletableFuture<Session> = future { Session(client.session()) }
+    public fun session(): CompletableFuture<Session> = opening { Session(client.session()) }
 
     /** Grants a lease and keeps it alive until the session is closed. */
-    public fun session(ttl: Duration): CompletableFuture<Session> = future { Session(client.session(ttl.toKotlinDuration())) }
+    public fun session(ttl: Duration): CompletableFuture<Session> = opening { Session(client.session(ttl.toKotlinDuration())) }
 
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
     public fun lease(ttl: Duration): CompletableFuture<Lease> = future { Lease(client.lease(ttl.toKotlinDuration())) }
@@ -201,14 +201,14 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** Registers an endpoint of a service, which stays registered for 10 seconds after this process has died. */
     public fun register(service: String, endpoint: Endpoint): CompletableFuture<Registration> =
-        future { Registration(client.register(service, endpoint)) }
+        opening { Registration(client.register(service, endpoint)) }
 
     /** Registers an endpoint of a service, which stays registered for [ttl] after this process has died. */
     public fun register(service: String, endpoint: Endpoint, ttl: Duration): CompletableFuture<Registration> =
-        future { Registration(client.register(service, endpoint, ttl.toKotlinDuration())) }
+        opening { Registration(client.register(service, endpoint, ttl.toKotlinDuration())) }
 
     /** Follows the registered endpoints of a service. */
-    public fun resolve(service: String): CompletableFuture<Resolver> = future { Resolver(client.resolve(service)) }
+    public fun resolve(service: String): CompletableFuture<Resolver> = opening { Resolver(client.resolve(service)) }
 
     /** Status, defragmentation, alarms and snapshots. */
     public val maintenance: Maintenance get() = Maintenance(client.maintenance)
@@ -220,15 +220,15 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public val auth: Auth get() = Auth(client.auth)
 
     /** A client of one endpoint only, with a connection of its own and otherwise the same options. */
-    public fun at(endpoint: String): CompletableFuture<Client> = future { Client(client.at(endpoint)) }
+    public fun at(endpoint: String): CompletableFuture<Client> = opening { Client(client.at(endpoint)) }
 
     /** Reads the members' client URLs from the cluster and uses them as endpoints from now on. */
     public fun syncEndpoints(): CompletableFuture<List<String>> = future { client.syncEndpoints() }
 
-    /** The same client, limited to the keys that start with [prefix]. It shares this client's connection and is closed with it. */
+    /** The same client, limited to the keys that start with [prefix]. Closing either closes both. */
     public fun namespace(prefix: String): Client = Client(client.namespace(prefix))
 
-    /** The same client with other call options; null keeps one. It shares this client's connection and is closed with it. */
+    /** The same client with other call options; null keeps one. Closing either closes both. */
     @JvmOverloads
     public fun withOptions(deadline: Duration?, requiresLeader: Boolean? = null): Client =
         Client(client.withOptions(deadline?.toKotlinDuration(), requiresLeader))

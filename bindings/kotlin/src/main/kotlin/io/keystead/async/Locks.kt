@@ -17,10 +17,10 @@ public class Lock internal constructor(private val lock: io.keystead.Lock) {
      * @param timeout how long to wait; zero tries once. After it the future fails with [io.keystead.LockTimeoutException].
      */
     @JvmOverloads
-    public fun lock(timeout: Duration? = null): CompletableFuture<Guard> = future { Guard(lock.lock(timeout.limit())) }
+    public fun lock(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(lock.lock(timeout.limit())) }
 
     /** Takes the lock if it is free. The result is null otherwise. */
-    public fun tryLock(): CompletableFuture<Guard?> = future { lock.tryLock()?.let(::Guard) }
+    public fun tryLock(): CompletableFuture<Guard?> = opening { lock.tryLock()?.let(::Guard) }
 
     /** Runs [body] with the lock, as [Guard.hold] does. */
     @JvmOverloads
@@ -35,17 +35,17 @@ public class RwLock internal constructor(private val lock: io.keystead.RwLock) {
 
     /** Waits for the lock and takes it for reading, which other readers may do at the same time. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun read(timeout: Duration? = null): CompletableFuture<Guard> = future { Guard(lock.read(timeout.limit())) }
+    public fun read(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(lock.read(timeout.limit())) }
 
     /** Takes the lock for reading if no writer holds it. The result is null otherwise. */
-    public fun tryRead(): CompletableFuture<Guard?> = future { lock.tryRead()?.let(::Guard) }
+    public fun tryRead(): CompletableFuture<Guard?> = opening { lock.tryRead()?.let(::Guard) }
 
     /** Waits for the lock and takes it for writing. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun write(timeout: Duration? = null): CompletableFuture<Guard> = future { Guard(lock.write(timeout.limit())) }
+    public fun write(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(lock.write(timeout.limit())) }
 
     /** Takes the lock for writing if it is free. The result is null otherwise. */
-    public fun tryWrite(): CompletableFuture<Guard?> = future { lock.tryWrite()?.let(::Guard) }
+    public fun tryWrite(): CompletableFuture<Guard?> = opening { lock.tryWrite()?.let(::Guard) }
 }
 
 /** A semaphore by name. */
@@ -58,10 +58,10 @@ public class Semaphore internal constructor(private val semaphore: io.keystead.S
 
     /** Waits for a permit and takes it. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun acquire(timeout: Duration? = null): CompletableFuture<Guard> = future { Guard(semaphore.acquire(timeout.limit())) }
+    public fun acquire(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(semaphore.acquire(timeout.limit())) }
 
     /** Takes a permit if one is free. The result is null otherwise. */
-    public fun tryAcquire(): CompletableFuture<Guard?> = future { semaphore.tryAcquire()?.let(::Guard) }
+    public fun tryAcquire(): CompletableFuture<Guard?> = opening { semaphore.tryAcquire()?.let(::Guard) }
 
     /** Runs [body] with a permit, as [Guard.hold] does. */
     @JvmOverloads
