@@ -42,7 +42,7 @@ def test_a_job_runs_once_in_a_period(face, client, other):
     [status] = face.do(client.jobs())
     assert (status.state, status.exit_code, status.output) == ("finished", 0, "42 rows")
     with pytest.raises(ZeroDivisionError), other.job("report", every="1h") as theirs:
-        theirs.output = "begun\n"
+        theirs.output = "begun"
         raise ZeroDivisionError
     with face.entered(client.job("report", every="1h")) as run:
         assert run is None
@@ -61,13 +61,13 @@ def test_a_job_cannot_be_taken_for_its_run(client):
 
 
 @pytest.mark.parametrize(("output", "recorded"), [(42, "42"), (b"rows", "rows"), ("caf\udce9", "caf\\udce9")])
-def test_a_run_is_recorded_with_any_output(client, output, recorded):
-    with client.job("report", every="1d") as run:
+def test_a_run_is_recorded_with_any_output(face, client, output, recorded):
+    with face.entered(client.job("report", every="1d")) as run:
         run.output = output
-    [status] = client.jobs()
+    [status] = face.do(client.jobs())
     assert (status.exit_code, status.output) == (0, recorded)
 
 
-def test_a_period_below_a_second_is_refused(client):
-    with pytest.raises(ValueError, match="the period of a job"), client.job("report", every=0):
+def test_a_period_below_a_second_is_refused(face, client):
+    with pytest.raises(ValueError, match="the period of a job"), face.entered(client.job("report", every=0)):
         pass

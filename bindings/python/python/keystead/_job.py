@@ -25,6 +25,8 @@ class JobRun:
             return 0, output
         if isinstance(error, SystemExit) and isinstance(error.code, int | None):
             return (error.code or 0) & 0xFF, output
+        if output and not output.endswith("\n"):
+            output += "\n"
         return 1, output + "".join(traceback.format_exception(error))
 
 
