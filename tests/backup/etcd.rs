@@ -7,7 +7,9 @@ use keystead_proto::etcdserverpb::{
     AlarmRequest, AuthEnableRequest, AuthRoleAddRequest, AuthRoleGrantPermissionRequest,
     AuthUserAddRequest, AuthUserGrantRoleRequest,
 };
-use keystead_tests::{Kind, Server, Session, compare_transcripts, keystead, oracle, seed, times};
+use keystead_tests::{
+    Kind, Server, Session, compare_transcripts, free_address, keystead, oracle, seed, times,
+};
 
 use super::{contents, restore, run, save, start_restored};
 use crate::conformance::programs::Program;
@@ -144,7 +146,14 @@ async fn the_data_of_a_killed_etcd_are_refused_until_they_are_complete() {
     s.server().restart().await;
     s.server().terminate();
 
-    let advice = run(["serve", "--data-dir", &data.display().to_string()]);
+    let advice = run([
+        "serve",
+        "--data-dir",
+        &data.display().to_string(),
+        &format!("--listen-client-urls=http://{}", free_address()),
+        "--advertise-client-urls=http://localhost:2379",
+        &format!("--listen-peer-urls=http://{}", free_address()),
+    ]);
     let advice = String::from_utf8_lossy(&advice.stderr).into_owned();
     let command = format!(
         "keystead snapshot restore {} --data-dir NEW",

@@ -612,6 +612,7 @@ def leftovers(rounds, member, prefix):
     return [int(number) for number in run(program, member.url, prefix, str(rounds), limit=3600)]
 
 
+@pytest.mark.timeout(3600 if os.environ.get("KEYSTEAD_TEST_LONG") else None)
 def test_nothing_is_left_behind(keystead_member, prefix):
     # Each round opens and closes ten objects.
     rounds = 10_000 if os.environ.get("KEYSTEAD_TEST_LONG") else 300
