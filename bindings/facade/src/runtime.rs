@@ -23,6 +23,10 @@ use crate::task::Task;
 /// How long the runtime may take to revoke the clients' leases when the process exits.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long the exit waits for the threads of DNS lookups. Idle ones end at once; if the exit overtakes them, a leak checker reports
+/// the resolver's memory.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
+
 static CURRENT: OnePerProcess<Current> = OnePerProcess::new();
 /// The number of I/O threads that the next runtime starts with.
 static THREADS: AtomicUsize = AtomicUsize::new(1);
@@ -293,8 +297,7 @@ pub(crate) fn block_signals() -> libc::sigset_t {
 /// Runs the I/O thread.
 fn run(tokio: Tokio, resident: Resident) {
     tokio.block_on(async { revoke_leases(resident.await).await });
-    // Does not wait for DNS lookups that are still running.
-    tokio.shutdown_background();
+    tokio.shutdown_timeout(LOOKUP_TIMEOUT);
 }
 
 /// The task that polls every running call. When the runtime ends, it fails the remaining calls and returns the clients.
