@@ -46,6 +46,12 @@ static const char *text(void) {
     return all[chance(sizeof all / sizeof *all)];
 }
 
+/* Random calls delete keys and users, so an endpoint must not name a host. */
+static const char *no_server(void) {
+    static const char *const all[] = {NULL, "", "gopher://127.0.0.1:1", "http://127.0.0.1:1", "\xff", "http://["};
+    return all[chance(sizeof all / sizeof *all)];
+}
+
 static ks_keys keys(void) {
     switch (chance(5)) {
     case 0: return ks_key(bytes());
@@ -104,8 +110,8 @@ static ks_call *random_call(void) {
     ks_registration_status status = {.registered = chance(2), .revision = integer(), .loss = small()};
     ks_service_endpoints no_endpoints = {.len = chance(2) ? 0 : SIZE_MAX};
     switch (chance(79)) {
-    case 0: return ks_connect(text(), ANY(ks_connect_options));
-    case 1: return ks_at(any(), text());
+    case 0: return ks_connect(no_server(), ANY(ks_connect_options));
+    case 1: return ks_at(any(), no_server());
     case 2: return ks_sync_endpoints(any());
     case 3: return chance(50) > 0 ? NULL : ks_close(any());
     case 4: return ks_get(any(), bytes());
@@ -296,6 +302,8 @@ static void use_wrong_arguments(const char *endpoint, int rounds) {
 }
 
 int main(void) {
+    /* NULL stands for these endpoints. */
+    check(setenv("ETCDCTL_ENDPOINTS", "http://127.0.0.1:1", 1) == 0 && unsetenv("ETCDCTL_DISCOVERY_SRV") == 0);
     bool is_long = getenv("KEYSTEAD_TEST_LONG") != NULL;
     const char *given = getenv("KEYSTEAD_SEED");
     seed = given != NULL ? strtoull(given, NULL, 10) : is_long ? (uint64_t)time(NULL) : 1;
