@@ -239,8 +239,13 @@ async fn malformed_requests_and_deadlines_have_the_same_status() {
             let headers = [("grpc-timeout", timeout)];
             call_as(s, &headers, "kv/range", r#"{"key":"YQ=="}"#).await;
         }
-        let headers = [("grpc-timeout", "1S")];
-        call_as(s, &headers, "election/observe", r#"{"name":"bm9wZQ=="}"#).await;
+        let observe = Request::post("/v3/election/observe").header("grpc-timeout", "1S");
+        let answer = http(s.server().address(), observe, r#"{"name":"bm9wZQ=="}"#).await;
+        let head = answer.head();
+        // etcd's text depends on whether the timer of its gateway or that of its gRPC server fires first.
+        let reset = "stream terminated by RST_STREAM with error code: CANCEL";
+        let text = mask_json(&answer.text().await).replace(reset, "context deadline exceeded");
+        s.note(format!("{head} {text}"));
         let value = "A".repeat(4 << 19);
         let put = format!(r#"{{"key":"YQ==","value":"{value}"}}"#);
         let answer = post(s.server().address(), "/v3/kv/put", &put).await;
