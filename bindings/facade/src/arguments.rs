@@ -33,7 +33,7 @@ pub fn ttl(ttl: Duration) -> Result<Duration> {
     Ok(ttl)
 }
 
-/// The period of a job, which a lease measures.
+/// Checks the period of a job. A lease measures it, so it must be at least one second.
 pub fn period(period: Duration) -> Result<Duration> {
     ttl(period)
         .map_err(|_| Refused::Value("the period of a job must be at least one second".into()))

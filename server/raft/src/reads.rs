@@ -260,7 +260,7 @@ impl ReadContext {
                 })
             }
             Leader::Other { id, .. } => {
-                // The vote on disk counts, because this member gives its vote to a candidate only once it is there.
+                // Reports the saved vote. No candidate can have a newer one, because a member saves its vote before it grants it.
                 let vote = self.log.saved_vote().as_ref().map(translate::vote);
                 Box::pin(async move {
                     let connections = peers.connections(id);
