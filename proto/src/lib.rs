@@ -3,8 +3,7 @@
 //!
 //! The modules are generated from the `.proto` files beside this crate by `keystead-codegen` and checked in; never edit
 //! them by hand. Each module is one protobuf package. Every bytes field is a [`bytes::Bytes`], so a message that is
-//! decoded from `Bytes` shares its memory and copies no keys or values. Clients and servers are generic over the
-//! transport.
+//! decoded from `Bytes` shares its memory and copies no keys or values. Clients are generic over the transport.
 
 /// The descriptors of etcd's services and messages, as an encoded `google.protobuf.FileDescriptorSet`. Fields have the names
 /// that JSON uses.

@@ -1,4 +1,4 @@
-//! Checks the encoding of generated messages against bytes and names that etcd's clients depend on.
+//! Checks the encoding of generated messages against bytes that etcd's clients depend on.
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::compare::TargetUnion;
@@ -112,32 +112,4 @@ fn decoding_from_shared_bytes_copies_no_value() {
     let encoded = Bytes::from(put.encode_to_vec());
     let decoded = PutRequest::decode(encoded.clone()).expect("decodes");
     assert!(encoded.as_ptr_range().contains(&decoded.value.as_ptr()));
-}
-
-#[test]
-fn services_have_the_same_names_as_in_etcd() {
-    use keystead_proto::{health, v3electionpb, v3lockpb};
-    let names = [
-        kv_server::SERVICE_NAME,
-        watch_server::SERVICE_NAME,
-        lease_server::SERVICE_NAME,
-        cluster_server::SERVICE_NAME,
-        maintenance_server::SERVICE_NAME,
-        auth_server::SERVICE_NAME,
-        v3lockpb::lock_server::SERVICE_NAME,
-        v3electionpb::election_server::SERVICE_NAME,
-        health::health_server::SERVICE_NAME,
-    ];
-    let expected = [
-        "etcdserverpb.KV",
-        "etcdserverpb.Watch",
-        "etcdserverpb.Lease",
-        "etcdserverpb.Cluster",
-        "etcdserverpb.Maintenance",
-        "etcdserverpb.Auth",
-        "v3lockpb.Lock",
-        "v3electionpb.Election",
-        "grpc.health.v1.Health",
-    ];
-    assert_eq!(names, expected);
 }

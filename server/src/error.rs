@@ -291,12 +291,6 @@ impl From<Refusal> for GrpcStatus {
     }
 }
 
-impl From<GrpcStatus> for tonic::Status {
-    fn from(status: GrpcStatus) -> Self {
-        Self::new(status.code, status.message)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

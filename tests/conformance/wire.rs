@@ -6,15 +6,19 @@ use bytes::Bytes;
 use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Response};
 use keystead_tests::{Server, on_both};
+use prost::Message;
+use prost_types::FileDescriptorSet;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
+const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 /// How long the server may take to end a stream.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
+const INVALID_MESSAGE: &[u8] = &[0, 0, 0, 0, 2, 0xff, 0xff];
 
 /// Sends one request and describes the response: HTTP status, gRPC code and message.
 async fn send(server: &mut Server, path: &str, headers: &[(&str, &str)], body: &[u8]) -> String {
@@ -96,15 +100,40 @@ async fn malformed_request_bodies_get_the_same_errors() {
         ("half a message", &put[..8]),
         ("compressed without an encoding header", &[1, 0, 0, 0, 1, 0]),
         ("an unknown compression flag", &[7, 0, 0, 0, 1, 0]),
-        ("an invalid message", &[0, 0, 0, 0, 2, 0xff, 0xff]),
+        ("an invalid message", INVALID_MESSAGE),
         ("two messages", &two),
     ];
     on_both(async |session| {
         for (what, body) in bodies {
-            for path in [PUT, GRANT, WATCH] {
+            for path in [PUT, GRANT, STATUS, WATCH] {
                 let answer = send(session.server(), path, &[GRPC], body).await;
                 session.note(format!("{path}, {what}: {answer}"));
             }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn every_method_refuses_an_invalid_message_with_the_same_error() {
+    let api = FileDescriptorSet::decode(keystead_proto::DESCRIPTORS).expect("valid descriptors");
+    let mut paths = Vec::new();
+    for file in &api.file {
+        for service in &file.service {
+            let names = service.method.iter().map(|method| method.name());
+            // etcd 3.6 has no RangeStream.
+            let names = names
+                .filter(|name| *name != "RangeStream")
+                .chain(["Unknown"]);
+            paths
+                .extend(names.map(|name| format!("/{}.{}/{name}", file.package(), service.name())));
+        }
+    }
+    assert!(paths.iter().any(|path| path == STATUS));
+    on_both(async |session| {
+        for path in &paths {
+            let answer = send(session.server(), path, &[GRPC], INVALID_MESSAGE).await;
+            session.note(format!("{path}: {answer}"));
         }
     })
     .await;

@@ -44,6 +44,7 @@ fn generate(proto: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let out = tempfile::tempdir()?;
     tonic_prost_build::configure()
         .bytes(".")
+        .build_server(false)
         .build_transport(false)
         .out_dir(out.path())
         .compile_fds(descriptors)?;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
 
 use super::backlog::Backlog;
 use super::grpc::{self, Closed, Incoming, Metadata, Outgoing, PREFIX_BYTES};
@@ -25,16 +25,16 @@ const ANSWER_OVERHEAD_BYTES: usize = 1 << 10;
 pub struct Call {
     /// The request's headers that services use.
     pub metadata: Metadata,
-    pub(super) parts: Parts,
-    pub(super) incoming: Incoming,
-    pub(super) reply: Reply,
+    parts: Parts,
+    incoming: Incoming,
+    reply: Reply,
 }
 
 /// Answers one call. Dropping it without an answer resets the stream.
 pub struct Reply {
     respond: SendResponse<Bytes>,
     backlog: Rc<Backlog>,
-    pub(super) meter: CallMeter,
+    meter: CallMeter,
 }
 
 impl Call {
@@ -73,6 +73,11 @@ impl Call {
     /// The path `/service/method` from the request.
     pub fn path(&self) -> &str {
         self.parts.uri.path()
+    }
+
+    /// The last part of the path.
+    pub fn method(&self) -> &str {
+        self.path().rsplit('/').next().unwrap_or_default()
     }
 
     /// Reads the message of a unary call and passes it to `then`. Usually the message has already
@@ -152,27 +157,6 @@ impl Reply {
     /// Ready when the client is gone.
     pub fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         self.respond.poll_reset(cx).map(|_| Closed)
-    }
-
-    /// Opens an answer with the given headers. If `ended` is true, they are the whole answer.
-    pub(super) fn open_with(
-        &mut self,
-        head: Response<()>,
-        ended: bool,
-    ) -> Result<Outgoing, Closed> {
-        let meter = std::mem::take(&mut self.meter);
-        if ended {
-            meter.end(grpc::code_in(head.headers()), &[]);
-            return self.send_head(head, ended);
-        }
-        Ok(self.send_head(head, ended)?.counted_by(meter))
-    }
-
-    fn send_head(&mut self, head: Response<()>, ended: bool) -> Result<Outgoing, Closed> {
-        self.respond
-            .send_response(head, ended)
-            .map(Outgoing::over)
-            .map_err(|_| Closed)
     }
 }
 

@@ -1,6 +1,5 @@
-//! gRPC on h2's streams: incoming and outgoing messages, and the status that ends a call. The
-//! frequent methods use this directly; all others go through tonic. This file knows no services,
-//! and it never blocks or spawns a task.
+//! gRPC on h2's streams: incoming and outgoing messages, and the status that ends a call. This
+//! file knows no services, and it never blocks or spawns a task.
 
 use std::fmt::Write as _;
 use std::future::poll_fn;
@@ -260,8 +259,10 @@ impl Outgoing {
     }
 
     /// Ends the call after everything queued.
-    pub fn finish(self, status: GrpcStatus) {
-        self.end(trailers(&status));
+    pub fn finish(mut self, status: GrpcStatus) {
+        self.flush();
+        self.meter.end(status.code, &[]);
+        let _gone = self.stream.send_trailers(trailers(&status));
     }
 
     /// Ends the requests of a call that this side has started.
@@ -270,24 +271,10 @@ impl Outgoing {
         let _gone = self.stream.send_data(Bytes::new(), true);
     }
 
-    /// Ends the call with the given trailers.
-    pub(super) fn end(mut self, trailers: HeaderMap) {
-        self.flush();
-        std::mem::take(&mut self.meter).end(code_in(&trailers), &[]);
-        let _gone = self.stream.send_trailers(trailers);
-    }
-
     /// Queues bytes on the stream. This fails only if the client is gone.
     pub(super) fn queue(&mut self, bytes: Bytes) {
         let _gone = self.stream.send_data(bytes, false);
     }
-}
-
-/// Returns the status code in headers or trailers.
-pub(super) fn code_in(headers: &HeaderMap) -> Code {
-    headers
-        .get(GRPC_STATUS)
-        .map_or(Code::Unknown, |code| Code::from_bytes(code.as_bytes()))
 }
 
 /// Answers a unary call at once with headers, message and status if the client's flow-control

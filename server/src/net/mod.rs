@@ -20,7 +20,6 @@ mod loopback;
 mod ping_limit;
 mod protocol;
 mod shard;
-mod tonic_call;
 mod write_buffer;
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use keystead_proto::etcdserverpb::auth_server::Auth as AuthService;
 use keystead_proto::etcdserverpb::{
     AuthDisableRequest, AuthDisableResponse, AuthEnableRequest, AuthEnableResponse,
     AuthRoleAddRequest, AuthRoleAddResponse, AuthRoleDeleteRequest, AuthRoleDeleteResponse,
@@ -22,14 +21,16 @@ use keystead_proto::etcdserverpb::{
 use keystead_proto::internal::{Authenticate, RecordKind};
 use keystead_state::{self as state, Refusal, Reply as Answer};
 use prost::Message;
-use tonic::{Request, Response, Status};
 
-use super::metadata_of;
+use super::{refuse_unknown, unary};
 use crate::auth::{Caller, NoToken, PasswordError};
 use crate::error::GrpcStatus;
 use crate::member::Member;
+use crate::net::Call;
+use crate::net::grpc::Metadata;
 
 /// The Auth service.
+#[derive(Clone)]
 pub(super) struct Auth {
     member: Arc<Member>,
 }
@@ -39,60 +40,75 @@ impl Auth {
         Self { member }
     }
 
-    /// Proposes a change for the caller. Returns the header of the answer.
-    async fn change<T: Message + Sync>(
-        &self,
-        kind: RecordKind,
-        request: &Request<T>,
-    ) -> Result<Option<ResponseHeader>, GrpcStatus> {
-        let caller = self.member.caller(&metadata_of(request)).await?;
-        self.propose(&caller, kind, request.get_ref()).await
-    }
-
-    async fn propose(
-        &self,
-        caller: &Caller,
-        kind: RecordKind,
-        request: &impl Message,
-    ) -> Result<Option<ResponseHeader>, GrpcStatus> {
-        let payload = request.encode_to_vec().into();
-        match self.member.propose_for(caller, kind, payload).await? {
-            Answer::Done { revision } => Ok(Some(self.member.headers.at(revision))),
-            other => Err(GrpcStatus::mismatched(&other)),
+    pub(super) fn route(&self, call: Call) {
+        match call.method() {
+            "AuthEnable" => unary::serve(call, self, Self::auth_enable),
+            "AuthDisable" => unary::serve(call, self, Self::auth_disable),
+            "AuthStatus" => unary::serve(call, self, Self::auth_status),
+            "Authenticate" => unary::serve(call, self, Self::authenticate),
+            "UserAdd" => unary::serve(call, self, Self::user_add),
+            "UserGet" => unary::serve(call, self, Self::user_get),
+            "UserList" => unary::serve(call, self, Self::user_list),
+            "UserDelete" => unary::serve(call, self, Self::user_delete),
+            "UserChangePassword" => unary::serve(call, self, Self::user_change_password),
+            "UserGrantRole" => unary::serve(call, self, Self::user_grant_role),
+            "UserRevokeRole" => unary::serve(call, self, Self::user_revoke_role),
+            "RoleAdd" => unary::serve(call, self, Self::role_add),
+            "RoleGet" => unary::serve(call, self, Self::role_get),
+            "RoleList" => unary::serve(call, self, Self::role_list),
+            "RoleDelete" => unary::serve(call, self, Self::role_delete),
+            "RoleGrantPermission" => unary::serve(call, self, Self::role_grant_permission),
+            "RoleRevokePermission" => unary::serve(call, self, Self::role_revoke_permission),
+            _ => refuse_unknown(call),
         }
     }
 
-    /// Reads the current users and roles for the caller. Returns the header of the answer and the
-    /// result.
-    async fn query<T: Sync, A>(
+    async fn auth_enable(
         &self,
-        request: &Request<T>,
-        read: impl FnOnce(&state::Auth, state::Caller<'_>) -> Result<A, Refusal>,
-    ) -> Result<(Option<ResponseHeader>, A), GrpcStatus> {
-        let caller = self.member.caller(&metadata_of(request)).await?;
-        self.member.consensus.read_barrier().await?;
-        let answer = read(&self.member.reader.auth(), caller.view())?;
-        Ok((Some(self.member.header()), answer))
+        metadata: &Metadata,
+        request: AuthEnableRequest,
+    ) -> Result<AuthEnableResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::AuthEnable, &request)
+            .await?;
+        Ok(AuthEnableResponse { header })
     }
 
-    /// Checks the permission to change users before a password is hashed, because hashing is
-    /// expensive.
-    async fn user_admin<T: Sync>(&self, request: &Request<T>) -> Result<Caller, GrpcStatus> {
-        Ok(self.member.require_root(&metadata_of(request)).await?)
+    async fn auth_disable(
+        &self,
+        metadata: &Metadata,
+        request: AuthDisableRequest,
+    ) -> Result<AuthDisableResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::AuthDisable, &request)
+            .await?;
+        Ok(AuthDisableResponse { header })
     }
 
-    /// Hashes a password and encodes the hash for a log record.
-    async fn hash(&self, password: String) -> Result<String, GrpcStatus> {
-        let hash = self.member.passwords.hash(password).await;
-        Ok(STANDARD.encode(hash.map_err(password_status)?))
+    async fn auth_status(
+        &self,
+        metadata: &Metadata,
+        _: AuthStatusRequest,
+    ) -> Result<AuthStatusResponse, GrpcStatus> {
+        let status = |auth: &state::Auth, caller: state::Caller<'_>| {
+            auth.permit_admin(caller.user)?;
+            Ok((auth.enabled(), auth.revision()))
+        };
+        let (header, (enabled, auth_revision)) = self.query(metadata, status).await?;
+        Ok(AuthStatusResponse {
+            header,
+            enabled,
+            auth_revision,
+        })
     }
 
     /// Gives a token to a client that knows the user's password. The password is compared before
     /// the login goes through the log. If users have changed by the time the login is applied, this
     /// compares again.
-    async fn log_in(
+    async fn authenticate(
         &self,
-        request: &AuthenticateRequest,
+        _: &Metadata,
+        request: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, GrpcStatus> {
         let Member {
             reader,
@@ -131,6 +147,198 @@ impl Auth {
             tracing::info!("users changed during a login; comparing the password again");
         }
     }
+
+    async fn user_add(
+        &self,
+        metadata: &Metadata,
+        mut request: AuthUserAddRequest,
+    ) -> Result<AuthUserAddResponse, GrpcStatus> {
+        let caller = self.member.require_root(metadata).await?;
+        let password = std::mem::take(&mut request.password);
+        if !request.options.is_some_and(|options| options.no_password) {
+            request.hashed_password = self.hash(password).await?;
+        }
+        let header = self.propose(&caller, RecordKind::UserAdd, &request).await?;
+        Ok(AuthUserAddResponse { header })
+    }
+
+    async fn user_get(
+        &self,
+        metadata: &Metadata,
+        request: AuthUserGetRequest,
+    ) -> Result<AuthUserGetResponse, GrpcStatus> {
+        let name = &request.name;
+        let roles =
+            |auth: &state::Auth, caller: state::Caller<'_>| auth.roles_of(caller.user, name);
+        let (header, roles) = self.query(metadata, roles).await?;
+        Ok(AuthUserGetResponse { header, roles })
+    }
+
+    async fn user_list(
+        &self,
+        metadata: &Metadata,
+        _: AuthUserListRequest,
+    ) -> Result<AuthUserListResponse, GrpcStatus> {
+        let list = |auth: &state::Auth, caller: state::Caller<'_>| auth.list_users(caller.user);
+        let (header, users) = self.query(metadata, list).await?;
+        Ok(AuthUserListResponse { header, users })
+    }
+
+    async fn user_delete(
+        &self,
+        metadata: &Metadata,
+        request: AuthUserDeleteRequest,
+    ) -> Result<AuthUserDeleteResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::UserDelete, &request)
+            .await?;
+        Ok(AuthUserDeleteResponse { header })
+    }
+
+    async fn user_change_password(
+        &self,
+        metadata: &Metadata,
+        mut request: AuthUserChangePasswordRequest,
+    ) -> Result<AuthUserChangePasswordResponse, GrpcStatus> {
+        let caller = self.member.require_root(metadata).await?;
+        let password = std::mem::take(&mut request.password);
+        if !password.is_empty() {
+            request.hashed_password = self.hash(password).await?;
+        }
+        let kind = RecordKind::UserChangePassword;
+        let header = self.propose(&caller, kind, &request).await?;
+        Ok(AuthUserChangePasswordResponse { header })
+    }
+
+    async fn user_grant_role(
+        &self,
+        metadata: &Metadata,
+        request: AuthUserGrantRoleRequest,
+    ) -> Result<AuthUserGrantRoleResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::UserGrantRole, &request)
+            .await?;
+        Ok(AuthUserGrantRoleResponse { header })
+    }
+
+    async fn user_revoke_role(
+        &self,
+        metadata: &Metadata,
+        request: AuthUserRevokeRoleRequest,
+    ) -> Result<AuthUserRevokeRoleResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::UserRevokeRole, &request)
+            .await?;
+        Ok(AuthUserRevokeRoleResponse { header })
+    }
+
+    async fn role_add(
+        &self,
+        metadata: &Metadata,
+        request: AuthRoleAddRequest,
+    ) -> Result<AuthRoleAddResponse, GrpcStatus> {
+        let header = self.change(metadata, RecordKind::RoleAdd, &request).await?;
+        Ok(AuthRoleAddResponse { header })
+    }
+
+    async fn role_get(
+        &self,
+        metadata: &Metadata,
+        request: AuthRoleGetRequest,
+    ) -> Result<AuthRoleGetResponse, GrpcStatus> {
+        let role = &request.role;
+        let permissions =
+            |auth: &state::Auth, caller: state::Caller<'_>| auth.permissions_of(caller.user, role);
+        let (header, perm) = self.query(metadata, permissions).await?;
+        Ok(AuthRoleGetResponse { header, perm })
+    }
+
+    async fn role_list(
+        &self,
+        metadata: &Metadata,
+        _: AuthRoleListRequest,
+    ) -> Result<AuthRoleListResponse, GrpcStatus> {
+        let list = |auth: &state::Auth, caller: state::Caller<'_>| auth.list_roles(caller.user);
+        let (header, roles) = self.query(metadata, list).await?;
+        Ok(AuthRoleListResponse { header, roles })
+    }
+
+    async fn role_delete(
+        &self,
+        metadata: &Metadata,
+        request: AuthRoleDeleteRequest,
+    ) -> Result<AuthRoleDeleteResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::RoleDelete, &request)
+            .await?;
+        Ok(AuthRoleDeleteResponse { header })
+    }
+
+    async fn role_grant_permission(
+        &self,
+        metadata: &Metadata,
+        request: AuthRoleGrantPermissionRequest,
+    ) -> Result<AuthRoleGrantPermissionResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::RoleGrantPermission, &request)
+            .await?;
+        Ok(AuthRoleGrantPermissionResponse { header })
+    }
+
+    async fn role_revoke_permission(
+        &self,
+        metadata: &Metadata,
+        request: AuthRoleRevokePermissionRequest,
+    ) -> Result<AuthRoleRevokePermissionResponse, GrpcStatus> {
+        let header = self
+            .change(metadata, RecordKind::RoleRevokePermission, &request)
+            .await?;
+        Ok(AuthRoleRevokePermissionResponse { header })
+    }
+
+    /// Proposes a change for the caller. Returns the header of the answer.
+    async fn change(
+        &self,
+        metadata: &Metadata,
+        kind: RecordKind,
+        request: &impl Message,
+    ) -> Result<Option<ResponseHeader>, GrpcStatus> {
+        let caller = self.member.caller(metadata).await?;
+        self.propose(&caller, kind, request).await
+    }
+
+    async fn propose(
+        &self,
+        caller: &Caller,
+        kind: RecordKind,
+        request: &impl Message,
+    ) -> Result<Option<ResponseHeader>, GrpcStatus> {
+        let payload = request.encode_to_vec().into();
+        match self.member.propose_for(caller, kind, payload).await? {
+            Answer::Done { revision } => Ok(Some(self.member.headers.at(revision))),
+            other => Err(GrpcStatus::mismatched(&other)),
+        }
+    }
+
+    /// Reads the current users and roles for the caller. Returns the header of the answer and the
+    /// result.
+    async fn query<A>(
+        &self,
+        metadata: &Metadata,
+        read: impl FnOnce(&state::Auth, state::Caller<'_>) -> Result<A, Refusal>,
+    ) -> Result<(Option<ResponseHeader>, A), GrpcStatus> {
+        let caller = self.member.caller(metadata).await?;
+        self.member.consensus.read_barrier().await?;
+        let answer = read(&self.member.reader.auth(), caller.view())?;
+        Ok((Some(self.member.header()), answer))
+    }
+
+    /// Hashes a password and encodes the hash for a log record. Hashing is expensive, so callers
+    /// check permissions first.
+    async fn hash(&self, password: String) -> Result<String, GrpcStatus> {
+        let hash = self.member.passwords.hash(password).await;
+        Ok(STANDARD.encode(hash.map_err(password_status)?))
+    }
 }
 
 fn password_status(error: PasswordError) -> GrpcStatus {
@@ -145,176 +353,5 @@ fn token_status(error: NoToken) -> GrpcStatus {
     match error {
         NoToken::VerifyOnly => GrpcStatus::VERIFY_ONLY,
         NoToken::NoTokens => Refusal::AuthFailed.into(),
-    }
-}
-
-#[tonic::async_trait]
-impl AuthService for Auth {
-    async fn auth_enable(
-        &self,
-        request: Request<AuthEnableRequest>,
-    ) -> Result<Response<AuthEnableResponse>, Status> {
-        let header = self.change(RecordKind::AuthEnable, &request).await?;
-        Ok(Response::new(AuthEnableResponse { header }))
-    }
-
-    async fn auth_disable(
-        &self,
-        request: Request<AuthDisableRequest>,
-    ) -> Result<Response<AuthDisableResponse>, Status> {
-        let header = self.change(RecordKind::AuthDisable, &request).await?;
-        Ok(Response::new(AuthDisableResponse { header }))
-    }
-
-    async fn auth_status(
-        &self,
-        request: Request<AuthStatusRequest>,
-    ) -> Result<Response<AuthStatusResponse>, Status> {
-        let status = |auth: &state::Auth, caller: state::Caller<'_>| {
-            auth.permit_admin(caller.user)?;
-            Ok((auth.enabled(), auth.revision()))
-        };
-        let (header, (enabled, auth_revision)) = self.query(&request, status).await?;
-        Ok(Response::new(AuthStatusResponse {
-            header,
-            enabled,
-            auth_revision,
-        }))
-    }
-
-    async fn authenticate(
-        &self,
-        request: Request<AuthenticateRequest>,
-    ) -> Result<Response<AuthenticateResponse>, Status> {
-        Ok(Response::new(self.log_in(request.get_ref()).await?))
-    }
-
-    async fn user_add(
-        &self,
-        request: Request<AuthUserAddRequest>,
-    ) -> Result<Response<AuthUserAddResponse>, Status> {
-        let caller = self.user_admin(&request).await?;
-        let mut request = request.into_inner();
-        let password = std::mem::take(&mut request.password);
-        if !request.options.is_some_and(|options| options.no_password) {
-            request.hashed_password = self.hash(password).await?;
-        }
-        let header = self.propose(&caller, RecordKind::UserAdd, &request).await?;
-        Ok(Response::new(AuthUserAddResponse { header }))
-    }
-
-    async fn user_get(
-        &self,
-        request: Request<AuthUserGetRequest>,
-    ) -> Result<Response<AuthUserGetResponse>, Status> {
-        let name = &request.get_ref().name;
-        let roles =
-            |auth: &state::Auth, caller: state::Caller<'_>| auth.roles_of(caller.user, name);
-        let (header, roles) = self.query(&request, roles).await?;
-        Ok(Response::new(AuthUserGetResponse { header, roles }))
-    }
-
-    async fn user_list(
-        &self,
-        request: Request<AuthUserListRequest>,
-    ) -> Result<Response<AuthUserListResponse>, Status> {
-        let list = |auth: &state::Auth, caller: state::Caller<'_>| auth.list_users(caller.user);
-        let (header, users) = self.query(&request, list).await?;
-        Ok(Response::new(AuthUserListResponse { header, users }))
-    }
-
-    async fn user_delete(
-        &self,
-        request: Request<AuthUserDeleteRequest>,
-    ) -> Result<Response<AuthUserDeleteResponse>, Status> {
-        let header = self.change(RecordKind::UserDelete, &request).await?;
-        Ok(Response::new(AuthUserDeleteResponse { header }))
-    }
-
-    async fn user_change_password(
-        &self,
-        request: Request<AuthUserChangePasswordRequest>,
-    ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
-        let caller = self.user_admin(&request).await?;
-        let mut request = request.into_inner();
-        let password = std::mem::take(&mut request.password);
-        if !password.is_empty() {
-            request.hashed_password = self.hash(password).await?;
-        }
-        let kind = RecordKind::UserChangePassword;
-        let header = self.propose(&caller, kind, &request).await?;
-        Ok(Response::new(AuthUserChangePasswordResponse { header }))
-    }
-
-    async fn user_grant_role(
-        &self,
-        request: Request<AuthUserGrantRoleRequest>,
-    ) -> Result<Response<AuthUserGrantRoleResponse>, Status> {
-        let header = self.change(RecordKind::UserGrantRole, &request).await?;
-        Ok(Response::new(AuthUserGrantRoleResponse { header }))
-    }
-
-    async fn user_revoke_role(
-        &self,
-        request: Request<AuthUserRevokeRoleRequest>,
-    ) -> Result<Response<AuthUserRevokeRoleResponse>, Status> {
-        let header = self.change(RecordKind::UserRevokeRole, &request).await?;
-        Ok(Response::new(AuthUserRevokeRoleResponse { header }))
-    }
-
-    async fn role_add(
-        &self,
-        request: Request<AuthRoleAddRequest>,
-    ) -> Result<Response<AuthRoleAddResponse>, Status> {
-        let header = self.change(RecordKind::RoleAdd, &request).await?;
-        Ok(Response::new(AuthRoleAddResponse { header }))
-    }
-
-    async fn role_get(
-        &self,
-        request: Request<AuthRoleGetRequest>,
-    ) -> Result<Response<AuthRoleGetResponse>, Status> {
-        let role = &request.get_ref().role;
-        let permissions =
-            |auth: &state::Auth, caller: state::Caller<'_>| auth.permissions_of(caller.user, role);
-        let (header, perm) = self.query(&request, permissions).await?;
-        Ok(Response::new(AuthRoleGetResponse { header, perm }))
-    }
-
-    async fn role_list(
-        &self,
-        request: Request<AuthRoleListRequest>,
-    ) -> Result<Response<AuthRoleListResponse>, Status> {
-        let list = |auth: &state::Auth, caller: state::Caller<'_>| auth.list_roles(caller.user);
-        let (header, roles) = self.query(&request, list).await?;
-        Ok(Response::new(AuthRoleListResponse { header, roles }))
-    }
-
-    async fn role_delete(
-        &self,
-        request: Request<AuthRoleDeleteRequest>,
-    ) -> Result<Response<AuthRoleDeleteResponse>, Status> {
-        let header = self.change(RecordKind::RoleDelete, &request).await?;
-        Ok(Response::new(AuthRoleDeleteResponse { header }))
-    }
-
-    async fn role_grant_permission(
-        &self,
-        request: Request<AuthRoleGrantPermissionRequest>,
-    ) -> Result<Response<AuthRoleGrantPermissionResponse>, Status> {
-        let header = self
-            .change(RecordKind::RoleGrantPermission, &request)
-            .await?;
-        Ok(Response::new(AuthRoleGrantPermissionResponse { header }))
-    }
-
-    async fn role_revoke_permission(
-        &self,
-        request: Request<AuthRoleRevokePermissionRequest>,
-    ) -> Result<Response<AuthRoleRevokePermissionResponse>, Status> {
-        let header = self
-            .change(RecordKind::RoleRevokePermission, &request)
-            .await?;
-        Ok(Response::new(AuthRoleRevokePermissionResponse { header }))
     }
 }

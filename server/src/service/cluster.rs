@@ -3,23 +3,23 @@
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use keystead_proto::etcdserverpb::cluster_server::Cluster as ClusterService;
 use keystead_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
     MemberUpdateRequest, MemberUpdateResponse, ResponseHeader,
 };
 use keystead_raft::MemberChange;
-use tonic::{Request, Response, Status};
 
-use super::metadata_of;
+use super::{refuse_unknown, unary};
 use crate::error::GrpcStatus;
 use crate::identity::added_member_id;
 use crate::member::Member as Local;
+use crate::net::Call;
 use crate::net::grpc::Metadata;
 use crate::{member_changes, peer_urls};
 
 /// The Cluster service.
+#[derive(Clone)]
 pub(super) struct Cluster {
     local: Arc<Local>,
 }
@@ -27,6 +27,94 @@ pub(super) struct Cluster {
 impl Cluster {
     pub(super) fn new(local: Arc<Local>) -> Self {
         Self { local }
+    }
+
+    pub(super) fn route(&self, call: Call) {
+        match call.method() {
+            "MemberList" => unary::serve(call, self, Self::member_list),
+            "MemberAdd" => unary::serve(call, self, Self::member_add),
+            "MemberRemove" => unary::serve(call, self, Self::member_remove),
+            "MemberUpdate" => unary::serve(call, self, Self::member_update),
+            "MemberPromote" => unary::serve(call, self, Self::member_promote),
+            _ => refuse_unknown(call),
+        }
+    }
+
+    async fn member_list(
+        &self,
+        metadata: &Metadata,
+        request: MemberListRequest,
+    ) -> Result<MemberListResponse, GrpcStatus> {
+        let consensus = &self.local.consensus;
+        let members = if request.linearizable {
+            consensus.read_barrier().await?;
+            self.local.reader.members()
+        } else {
+            consensus.members()
+        };
+        self.local.require_user(metadata).await?;
+        let header = self.header();
+        Ok(MemberListResponse { header, members })
+    }
+
+    async fn member_add(
+        &self,
+        metadata: &Metadata,
+        request: MemberAddRequest,
+    ) -> Result<MemberAddResponse, GrpcStatus> {
+        let peer_urls = peer_urls::checked(&request.peer_urls)?;
+        self.require_root(metadata).await?;
+        let added = Member {
+            id: added_member_id(&peer_urls, unix_secs()),
+            peer_urls,
+            is_learner: request.is_learner,
+            ..Member::default()
+        };
+        let members = self.change(MemberChange::Add(added.clone())).await?;
+        Ok(MemberAddResponse {
+            header: self.header(),
+            member: Some(added),
+            members,
+        })
+    }
+
+    async fn member_remove(
+        &self,
+        metadata: &Metadata,
+        request: MemberRemoveRequest,
+    ) -> Result<MemberRemoveResponse, GrpcStatus> {
+        self.require_root(metadata).await?;
+        let removal = MemberChange::Remove(request.id);
+        let members = self.change(removal).await?;
+        let header = self.header();
+        Ok(MemberRemoveResponse { header, members })
+    }
+
+    async fn member_update(
+        &self,
+        metadata: &Metadata,
+        request: MemberUpdateRequest,
+    ) -> Result<MemberUpdateResponse, GrpcStatus> {
+        self.require_root(metadata).await?;
+        let update = MemberChange::Update {
+            id: request.id,
+            peer_urls: peer_urls::checked(&request.peer_urls)?,
+        };
+        let members = self.change(update).await?;
+        let header = self.header();
+        Ok(MemberUpdateResponse { header, members })
+    }
+
+    async fn member_promote(
+        &self,
+        metadata: &Metadata,
+        request: MemberPromoteRequest,
+    ) -> Result<MemberPromoteResponse, GrpcStatus> {
+        self.require_root(metadata).await?;
+        let promotion = MemberChange::Promote(request.id);
+        let members = self.change(promotion).await?;
+        let header = self.header();
+        Ok(MemberPromoteResponse { header, members })
     }
 
     /// Like etcd, the Cluster service answers with revision 0.
@@ -41,87 +129,6 @@ impl Cluster {
 
     async fn change(&self, change: MemberChange) -> Result<Vec<Member>, GrpcStatus> {
         member_changes::change(&self.local, change).await
-    }
-}
-
-#[tonic::async_trait]
-impl ClusterService for Cluster {
-    async fn member_list(
-        &self,
-        request: Request<MemberListRequest>,
-    ) -> Result<Response<MemberListResponse>, Status> {
-        let consensus = &self.local.consensus;
-        let members = if request.get_ref().linearizable {
-            consensus.read_barrier().await.map_err(GrpcStatus::from)?;
-            self.local.reader.members()
-        } else {
-            consensus.members()
-        };
-        self.local
-            .require_user(&metadata_of(&request))
-            .await
-            .map_err(GrpcStatus::from)?;
-        let header = self.header();
-        Ok(Response::new(MemberListResponse { header, members }))
-    }
-
-    async fn member_add(
-        &self,
-        request: Request<MemberAddRequest>,
-    ) -> Result<Response<MemberAddResponse>, Status> {
-        let metadata = metadata_of(&request);
-        let request = request.into_inner();
-        let peer_urls = peer_urls::checked(&request.peer_urls).map_err(GrpcStatus::from)?;
-        self.require_root(&metadata).await?;
-        let added = Member {
-            id: added_member_id(&peer_urls, unix_secs()),
-            peer_urls,
-            is_learner: request.is_learner,
-            ..Member::default()
-        };
-        let members = self.change(MemberChange::Add(added.clone())).await?;
-        Ok(Response::new(MemberAddResponse {
-            header: self.header(),
-            member: Some(added),
-            members,
-        }))
-    }
-
-    async fn member_remove(
-        &self,
-        request: Request<MemberRemoveRequest>,
-    ) -> Result<Response<MemberRemoveResponse>, Status> {
-        self.require_root(&metadata_of(&request)).await?;
-        let removal = MemberChange::Remove(request.get_ref().id);
-        let members = self.change(removal).await?;
-        let header = self.header();
-        Ok(Response::new(MemberRemoveResponse { header, members }))
-    }
-
-    async fn member_update(
-        &self,
-        request: Request<MemberUpdateRequest>,
-    ) -> Result<Response<MemberUpdateResponse>, Status> {
-        self.require_root(&metadata_of(&request)).await?;
-        let request = request.get_ref();
-        let update = MemberChange::Update {
-            id: request.id,
-            peer_urls: peer_urls::checked(&request.peer_urls).map_err(GrpcStatus::from)?,
-        };
-        let members = self.change(update).await?;
-        let header = self.header();
-        Ok(Response::new(MemberUpdateResponse { header, members }))
-    }
-
-    async fn member_promote(
-        &self,
-        request: Request<MemberPromoteRequest>,
-    ) -> Result<Response<MemberPromoteResponse>, Status> {
-        self.require_root(&metadata_of(&request)).await?;
-        let promotion = MemberChange::Promote(request.get_ref().id);
-        let members = self.change(promotion).await?;
-        let header = self.header();
-        Ok(Response::new(MemberPromoteResponse { header, members }))
     }
 }
 

@@ -9,8 +9,9 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesResponse,
-    LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
+    LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest,
+    LeaseTimeToLiveResponse,
 };
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Auth, Refusal, check};
@@ -98,7 +99,10 @@ impl Lease {
 
     pub(super) fn leases(&self, call: Call) {
         let lease = self.clone();
-        call.unary(move |_, metadata, reply| {
+        call.unary(move |message, metadata, reply| {
+            if let Err(status) = decode::<LeaseLeasesRequest>(&message) {
+                return reply.refuse(&status);
+            }
             let list = |lease: &Self, caller: Caller, reply: Reply| match lease.list(&caller) {
                 Ok(response) => reply.answer(framed(&response)),
                 Err(refusal) => reply.refuse(&refusal.into()),

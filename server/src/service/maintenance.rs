@@ -1,4 +1,5 @@
-//! The Maintenance service: status, alarms, hashes, snapshots and other tasks of operators.
+//! The Maintenance service: status, alarms, hashes and other tasks of operators. Snapshots are in
+//! `snapshot_stream.rs`.
 
 use std::io;
 use std::sync::Arc;
@@ -6,36 +7,28 @@ use std::time::Instant;
 
 use keystead_mvcc::{Read, ReadError, Store};
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::maintenance_server::Maintenance as MaintenanceService;
 use keystead_proto::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse,
     DowngradeRequest, DowngradeResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
-    MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, SnapshotResponse, StatusRequest,
-    StatusResponse,
+    MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
 };
 use keystead_proto::internal::RecordKind;
 use keystead_state::{Refusal, Reply as Answer};
 use prost::Message;
-use tokio::sync::mpsc;
-use tokio_stream::StreamExt;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::codegen::BoxStream;
-use tonic::{Request, Response, Status};
 
-use super::{downgrade, metadata_of};
+use super::{downgrade, refuse_unknown, unary};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
 use crate::low_priority::spawn_low_priority;
 use crate::member::Member;
-use crate::snapshot;
+use crate::net::Call;
+use crate::net::grpc::Metadata;
 
 /// The version of etcd's storage schema that the data corresponds to. Status reports it.
 pub(crate) const STORAGE_VERSION: &str = "3.6.0";
 
-/// The most snapshot messages that wait for a slow client: a megabyte.
-const SNAPSHOT_MESSAGES: usize = 32;
-
 /// The Maintenance service.
+#[derive(Clone)]
 pub(super) struct Maintenance {
     member: Arc<Member>,
 }
@@ -45,11 +38,128 @@ impl Maintenance {
         Self { member }
     }
 
-    async fn require_root<T>(&self, request: &Request<T>) -> Result<Caller, GrpcStatus>
-    where
-        T: Sync,
-    {
-        Ok(self.member.require_root(&metadata_of(request)).await?)
+    pub(super) fn route(&self, call: Call) {
+        match call.method() {
+            "Status" => unary::serve(call, self, Self::status),
+            "Alarm" => unary::serve(call, self, Self::alarm),
+            "Defragment" => unary::serve(call, self, Self::defragment),
+            "Hash" => unary::serve(call, self, Self::hash),
+            "HashKV" => unary::serve(call, self, Self::hash_kv),
+            "MoveLeader" => unary::serve(call, self, Self::move_leader),
+            "Downgrade" => unary::serve(call, self, Self::downgrade),
+            _ => refuse_unknown(call),
+        }
+    }
+
+    async fn status(
+        &self,
+        metadata: &Metadata,
+        _: StatusRequest,
+    ) -> Result<StatusResponse, GrpcStatus> {
+        self.member.require_user(metadata).await?;
+        let (sizes, raft) = (
+            self.member.reader.store().sizes(),
+            self.member.consensus.status(),
+        );
+        Ok(StatusResponse {
+            header: Some(self.member.headers.at(self.revision())),
+            version: self.member.config.reported_version.clone(),
+            // What waits for the flusher is in use, and not in the file yet.
+            db_size: bytes(sizes.total_bytes.max(sizes.logical_bytes)),
+            leader: raft.leader,
+            raft_index: raft.committed_index,
+            raft_term: raft.term,
+            raft_applied_index: raft.applied_index,
+            errors: self.errors(raft.leader),
+            db_size_in_use: bytes(sizes.logical_bytes),
+            is_learner: raft.is_learner,
+            storage_version: STORAGE_VERSION.into(),
+            db_size_quota: self.member.reader.quota().map_or(-1, bytes),
+            downgrade_info: Some(downgrade::info(&self.member)),
+        })
+    }
+
+    async fn alarm(
+        &self,
+        metadata: &Metadata,
+        request: AlarmRequest,
+    ) -> Result<AlarmResponse, GrpcStatus> {
+        match AlarmAction::try_from(request.action) {
+            Ok(AlarmAction::Get) => {
+                self.member.require_user(metadata).await?;
+                self.alarms(request.alarm).await
+            }
+            // An action that this version does not know may be a change in a newer one.
+            Ok(AlarmAction::Activate | AlarmAction::Deactivate) | Err(_) => {
+                let caller = self.member.require_root_for_all(metadata).await?;
+                self.change_alarm(&caller, &request).await
+            }
+        }
+    }
+
+    /// As in etcd, the answer has no header.
+    async fn defragment(
+        &self,
+        metadata: &Metadata,
+        _: DefragmentRequest,
+    ) -> Result<DefragmentResponse, GrpcStatus> {
+        self.member.require_root(metadata).await?;
+        let done = self.member.consensus.defragment().await;
+        done.map_err(failed)?;
+        Ok(DefragmentResponse::default())
+    }
+
+    async fn hash(&self, metadata: &Metadata, _: HashRequest) -> Result<HashResponse, GrpcStatus> {
+        self.member.require_root(metadata).await?;
+        let began = Instant::now();
+        let hash = self.read_store(Store::hash).await?;
+        self.member.metrics.hashes.observe_duration(began.elapsed());
+        Ok(HashResponse {
+            header: Some(self.member.headers.at(self.revision())),
+            hash,
+        })
+    }
+
+    async fn hash_kv(
+        &self,
+        metadata: &Metadata,
+        request: HashKvRequest,
+    ) -> Result<HashKvResponse, GrpcStatus> {
+        self.member.require_root(metadata).await?;
+        let revision = request.revision;
+        let began = Instant::now();
+        let hashed = self
+            .read_store(move |store| store.hash_kv(revision))
+            .await?;
+        let hashes = &self.member.metrics.revision_hashes;
+        hashes.observe_duration(began.elapsed());
+        Ok(HashKvResponse {
+            header: Some(self.member.headers.at(self.revision())),
+            hash: hashed.hash,
+            compact_revision: hashed.compact_revision,
+            hash_revision: hashed.hash_revision,
+        })
+    }
+
+    /// As in etcd, the answer has no header.
+    async fn move_leader(
+        &self,
+        metadata: &Metadata,
+        request: MoveLeaderRequest,
+    ) -> Result<MoveLeaderResponse, GrpcStatus> {
+        self.member.require_root_for_all(metadata).await?;
+        let consensus = &self.member.consensus;
+        consensus.move_leader(request.target_id).await?;
+        Ok(MoveLeaderResponse::default())
+    }
+
+    async fn downgrade(
+        &self,
+        metadata: &Metadata,
+        request: DowngradeRequest,
+    ) -> Result<DowngradeResponse, GrpcStatus> {
+        let caller = self.member.require_root(metadata).await?;
+        downgrade::answer(&self.member, &caller, &request).await
     }
 
     fn revision(&self) -> i64 {
@@ -119,160 +229,11 @@ impl Maintenance {
     }
 }
 
-#[tonic::async_trait]
-impl MaintenanceService for Maintenance {
-    async fn status(
-        &self,
-        request: Request<StatusRequest>,
-    ) -> Result<Response<StatusResponse>, Status> {
-        let caller = self.member.require_user(&metadata_of(&request)).await;
-        caller.map_err(GrpcStatus::from)?;
-        let (sizes, raft) = (
-            self.member.reader.store().sizes(),
-            self.member.consensus.status(),
-        );
-        Ok(Response::new(StatusResponse {
-            header: Some(self.member.headers.at(self.revision())),
-            version: self.member.config.reported_version.clone(),
-            // What waits for the flusher is in use, and not in the file yet.
-            db_size: bytes(sizes.total_bytes.max(sizes.logical_bytes)),
-            leader: raft.leader,
-            raft_index: raft.committed_index,
-            raft_term: raft.term,
-            raft_applied_index: raft.applied_index,
-            errors: self.errors(raft.leader),
-            db_size_in_use: bytes(sizes.logical_bytes),
-            is_learner: raft.is_learner,
-            storage_version: STORAGE_VERSION.into(),
-            db_size_quota: self.member.reader.quota().map_or(-1, bytes),
-            downgrade_info: Some(downgrade::info(&self.member)),
-        }))
-    }
-
-    async fn alarm(
-        &self,
-        request: Request<AlarmRequest>,
-    ) -> Result<Response<AlarmResponse>, Status> {
-        let metadata = metadata_of(&request);
-        let request = request.get_ref();
-        let response = match AlarmAction::try_from(request.action) {
-            Ok(AlarmAction::Get) => {
-                let caller = self.member.require_user(&metadata).await;
-                caller.map_err(GrpcStatus::from)?;
-                self.alarms(request.alarm).await?
-            }
-            // An action that this version does not know may be a change in a newer one.
-            Ok(AlarmAction::Activate | AlarmAction::Deactivate) | Err(_) => {
-                let caller = self.member.require_root_for_all(&metadata).await;
-                let caller = caller.map_err(GrpcStatus::from)?;
-                self.change_alarm(&caller, request).await?
-            }
-        };
-        Ok(Response::new(response))
-    }
-
-    /// As in etcd, the answer has no header.
-    async fn defragment(
-        &self,
-        request: Request<DefragmentRequest>,
-    ) -> Result<Response<DefragmentResponse>, Status> {
-        self.require_root(&request).await?;
-        let done = self.member.consensus.defragment().await;
-        done.map_err(failed)?;
-        Ok(Response::new(DefragmentResponse::default()))
-    }
-
-    async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
-        self.require_root(&request).await?;
-        let began = Instant::now();
-        let hash = self.read_store(Store::hash).await?;
-        self.member.metrics.hashes.observe_duration(began.elapsed());
-        Ok(Response::new(HashResponse {
-            header: Some(self.member.headers.at(self.revision())),
-            hash,
-        }))
-    }
-
-    async fn hash_kv(
-        &self,
-        request: Request<HashKvRequest>,
-    ) -> Result<Response<HashKvResponse>, Status> {
-        self.require_root(&request).await?;
-        let revision = request.get_ref().revision;
-        let began = Instant::now();
-        let hashed = self
-            .read_store(move |store| store.hash_kv(revision))
-            .await?;
-        let hashes = &self.member.metrics.revision_hashes;
-        hashes.observe_duration(began.elapsed());
-        Ok(Response::new(HashKvResponse {
-            header: Some(self.member.headers.at(self.revision())),
-            hash: hashed.hash,
-            compact_revision: hashed.compact_revision,
-            hash_revision: hashed.hash_revision,
-        }))
-    }
-
-    type SnapshotStream = BoxStream<SnapshotResponse>;
-
-    async fn snapshot(
-        &self,
-        request: Request<SnapshotRequest>,
-    ) -> Result<Response<Self::SnapshotStream>, Status> {
-        self.require_root(&request).await?;
-        let consensus = &self.member.consensus;
-        consensus.flush().await.map_err(failed)?;
-        let (store, term) = (self.member.reader.store().clone(), consensus.status().term);
-        let data_dir = self.member.config.data_dir.clone();
-        let building =
-            spawn_low_priority(move || snapshot::build(&store, term, STORAGE_VERSION, &data_dir));
-        let built = building
-            .await
-            .map_err(|_| GrpcStatus::from(Refusal::Stopped))?;
-        let snapshot = built.map_err(failed)?;
-        let (sender, messages) = mpsc::channel(SNAPSHOT_MESSAGES);
-        let member = self.member.clone();
-        spawn_low_priority(move || {
-            let began = Instant::now();
-            match snapshot.send(STORAGE_VERSION, &sender) {
-                Ok(()) => member.metrics.snapshots.observe_duration(began.elapsed()),
-                Err(error) => tracing::error!(%error, "could not read a snapshot file"),
-            }
-        });
-        Ok(Response::new(Box::pin(
-            ReceiverStream::new(messages).map(Ok),
-        )))
-    }
-
-    /// As in etcd, the answer has no header.
-    async fn move_leader(
-        &self,
-        request: Request<MoveLeaderRequest>,
-    ) -> Result<Response<MoveLeaderResponse>, Status> {
-        let metadata = metadata_of(&request);
-        let caller = self.member.require_root_for_all(&metadata).await;
-        caller.map_err(GrpcStatus::from)?;
-        let consensus = &self.member.consensus;
-        let moved = consensus.move_leader(request.get_ref().target_id).await;
-        moved.map_err(GrpcStatus::from)?;
-        Ok(Response::new(MoveLeaderResponse::default()))
-    }
-
-    async fn downgrade(
-        &self,
-        request: Request<DowngradeRequest>,
-    ) -> Result<Response<DowngradeResponse>, Status> {
-        let caller = self.require_root(&request).await?;
-        let answer = downgrade::answer(&self.member, &caller, request.get_ref());
-        Ok(Response::new(answer.await?))
-    }
-}
-
 fn bytes(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
 /// The answer to a failed file operation.
-fn failed(error: io::Error) -> GrpcStatus {
+pub(super) fn failed(error: io::Error) -> GrpcStatus {
     Refusal::Storage(error.to_string().into()).into()
 }

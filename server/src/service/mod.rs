@@ -15,7 +15,9 @@ mod maintenance;
 mod pending_reads;
 mod range_answer;
 mod range_stream;
+mod snapshot_stream;
 mod stream_monitor;
+mod unary;
 mod waiting_call;
 mod watch;
 
@@ -30,10 +32,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::Response;
 use keystead_mvcc::Store;
-use keystead_proto::etcdserverpb::auth_server::AuthServer;
-use keystead_proto::etcdserverpb::cluster_server::ClusterServer;
-use keystead_proto::etcdserverpb::maintenance_server::MaintenanceServer;
-use keystead_proto::health::health_server::HealthServer;
 use keystead_state::Refusal;
 use prost::Message;
 
@@ -51,7 +49,6 @@ use crate::watch::{Hub, HubQueue, Limits};
 use auth::Auth;
 use cluster::Cluster;
 use election::Election;
-use health::Health;
 use kv::Kv;
 use lease::Lease;
 use lock::Lock;
@@ -60,8 +57,7 @@ pub(crate) use maintenance::STORAGE_VERSION;
 use stream_monitor::StreamMonitor;
 use watch::Watch;
 
-/// All methods of etcd's services. Those that [`Services::route`] does not know are refused with
-/// their name.
+/// All methods of etcd's services.
 pub(crate) const METHODS: [(&str, &[&str]); 9] = [
     (
         "etcdserverpb.KV",
@@ -156,10 +152,9 @@ pub struct Services {
     lease: Lease,
     lock: Lock,
     election: Election,
-    auth: AuthServer<Auth>,
-    cluster: ClusterServer<Cluster>,
-    maintenance: MaintenanceServer<Maintenance>,
-    health: HealthServer<Health>,
+    auth: Auth,
+    cluster: Cluster,
+    maintenance: Maintenance,
 }
 
 impl Services {
@@ -187,10 +182,9 @@ impl Services {
             ),
             lock: Lock::new(member.clone(), changes.clone()),
             election: Election::new(member.clone(), changes, stream_monitor),
-            auth: AuthServer::new(Auth::new(member.clone())),
-            cluster: ClusterServer::new(Cluster::new(member.clone())),
-            maintenance: MaintenanceServer::new(Maintenance::new(member.clone())),
-            health: HealthServer::new(Health),
+            auth: Auth::new(member.clone()),
+            cluster: Cluster::new(member.clone()),
+            maintenance: Maintenance::new(member.clone()),
             metrics,
             member: member.clone(),
         }
@@ -217,22 +211,15 @@ impl Services {
             "/v3electionpb.Election/Observe" => self.election.observe(call),
             "/v3electionpb.Election/Resign" => self.election.resign(call),
             "/etcdserverpb.KV/RangeStream" => range_stream::serve(&self.member, call),
-            _ => self.route_by_service(call),
-        }
-    }
-
-    /// Routes the calls of the services that tonic generated.
-    fn route_by_service(&self, call: Call) {
-        match find(call.path()) {
-            Ok("etcdserverpb.Auth") => call.serve_with(self.auth.clone()),
-            Ok("etcdserverpb.Cluster") => call.serve_with(self.cluster.clone()),
-            Ok("etcdserverpb.Maintenance") => call.serve_with(self.maintenance.clone()),
-            Ok("grpc.health.v1.Health") => call.serve_with(self.health.clone()),
-            Ok(service) => {
-                let text = format!("etcdserver: {service} is not served by this release");
-                call.refuse(&GrpcStatus::new(Code::Unimplemented, text));
-            }
-            Err(status) => call.refuse(&status),
+            "/etcdserverpb.Maintenance/Snapshot" => snapshot_stream::serve(&self.member, call),
+            "/grpc.health.v1.Health/Check" => health::check(call),
+            "/grpc.health.v1.Health/Watch" => health::watch(call),
+            path => match path.rsplit_once('/') {
+                Some(("/etcdserverpb.Auth", _)) => self.auth.route(call),
+                Some(("/etcdserverpb.Cluster", _)) => self.cluster.route(call),
+                Some(("/etcdserverpb.Maintenance", _)) => self.maintenance.route(call),
+                _ => refuse_unknown(call),
+            },
         }
     }
 }
@@ -300,12 +287,6 @@ fn identify<S: Clone + 'static>(
     }
 }
 
-/// Returns the metadata of a call to a service that tonic generated.
-fn metadata_of<T>(request: &tonic::Request<T>) -> Metadata {
-    let metadata = request.extensions().get::<Metadata>();
-    metadata.cloned().unwrap_or_default()
-}
-
 /// Decodes a message of a stream. grpc-go has another error text for these.
 fn decode_in_stream<M: Message + Default>(message: &Bytes) -> Result<M, GrpcStatus> {
     M::decode(message.clone()).map_err(|error| GrpcStatus::undecodable_in_stream(&error))
@@ -316,19 +297,22 @@ fn decode<M: Message + Default>(message: &Bytes) -> Result<M, GrpcStatus> {
     M::decode(message.clone()).map_err(|error| GrpcStatus::undecodable(&error))
 }
 
-/// Returns the service of a path. An unknown path gets grpc-go's refusal.
-fn find(path: &str) -> Result<&'static str, GrpcStatus> {
-    let unknown = |text: String| Err(GrpcStatus::new(Code::Unimplemented, text));
-    let Some((service, method)) = path
+fn refuse_unknown(call: Call) {
+    let text = describe_unknown(call.path());
+    call.refuse(&GrpcStatus::new(Code::Unimplemented, text));
+}
+
+/// grpc-go's text for a path that names no method.
+fn describe_unknown(path: &str) -> String {
+    let names = path
         .strip_prefix('/')
-        .and_then(|path| path.rsplit_once('/'))
-    else {
-        return unknown(format!("malformed method name: {path:?}"));
-    };
-    match METHODS.iter().find(|(name, _)| *name == service) {
-        Some((name, methods)) if methods.contains(&method) => Ok(name),
-        Some(_) => unknown(format!("unknown method {method} for service {service}")),
-        None => unknown(format!("unknown service {service}")),
+        .and_then(|path| path.rsplit_once('/'));
+    match names {
+        Some((service, method)) if METHODS.iter().any(|(name, _)| *name == service) => {
+            format!("unknown method {method} for service {service}")
+        }
+        Some((service, _)) => format!("unknown service {service}"),
+        None => format!("malformed method name: {path:?}"),
     }
 }
 
@@ -354,12 +338,7 @@ mod path_tests {
             ("/a/b/c", "unknown service a/b"),
             ("/nothing", "malformed method name: \"/nothing\""),
         ] {
-            let status = find(path).expect_err(path);
-            assert_eq!((status.code, &*status.message), (Code::Unimplemented, text));
+            assert_eq!(describe_unknown(path), text);
         }
-        assert_eq!(
-            find("/etcdserverpb.Maintenance/Status"),
-            Ok("etcdserverpb.Maintenance")
-        );
     }
 }

@@ -1,4 +1,4 @@
-//! Calls of Lock and Election that wait for other clients, possibly for long. A call ends early if
+//! Calls that may wait for long, such as those of Lock and Election. A call ends early if
 //! its client goes away or its deadline passes.
 
 use std::future::poll_fn;
@@ -15,12 +15,12 @@ use crate::task::spawn_local;
 
 /// A unary call whose client waits for the answer.
 pub(super) struct WaitingCall {
-    reply: Reply,
+    pub(super) reply: Reply,
     deadline: Option<tokio::time::Instant>,
 }
 
 impl WaitingCall {
-    fn new(reply: Reply, timeout: Option<Duration>) -> Self {
+    pub(super) fn new(reply: Reply, timeout: Option<Duration>) -> Self {
         Self {
             reply,
             deadline: timeout.map(|timeout| tokio::time::Instant::now() + timeout),

@@ -19,6 +19,6 @@ mod status;
 
 pub use progress::Progress;
 pub use restore::{Restore, RestoreError, Restored, restore};
-pub(crate) use save::build;
+pub(crate) use save::{Snapshot, build};
 pub use source::{FileError, FileProblem};
 pub use status::{FileStatus, status};
