@@ -6,6 +6,7 @@ use tonic::Code;
 
 use crate::channel::{Effect, Failure};
 use crate::error::{Kind, Outcome};
+use crate::status_codes;
 use Outcome::{NotApplied, Unknown};
 
 /// The classification of a failure.
@@ -36,12 +37,14 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::Unavailable,        "unhealthy cluster",                row(Kind::Unavailable, NotApplied)),
     (Code::Unavailable,        "leader changed",                   row(Kind::Unavailable, Unknown)),
     (Code::Unavailable,        "",                                 row(Kind::Unavailable, Unknown).endpoint_at_fault()),
-    (Code::Unknown,            "too many requests",                row(Kind::TooManyRequests, NotApplied).retryable()),
+    // Early releases of etcd 3.4 and 3.5 have this text for "revision of auth store is old".
+    (Code::Unknown,            "revision in header is old",        row(Kind::Unauthenticated, NotApplied).stale_token()),
     (Code::Unknown,            "raft proposal dropped",            row(Kind::Unavailable, NotApplied).retryable()),
     (Code::Unknown,            "",                                 row(Kind::Internal, Unknown)),
     (Code::ResourceExhausted,  "too many requests",                row(Kind::TooManyRequests, NotApplied).retryable()),
     (Code::ResourceExhausted,  "database space exceeded",          row(Kind::NoSpace, Unknown)),
-    (Code::ResourceExhausted,  "received message larger than max", row(Kind::TooLarge, NotApplied)),
+    // Behind a proxy the message may be the response. See `Failure::RequestTooLarge`.
+    (Code::ResourceExhausted,  "message larger than max",          row(Kind::TooLarge, Unknown)),
     (Code::ResourceExhausted,  "",                                 row(Kind::TooManyRequests, Unknown)),
     (Code::InvalidArgument,    "request is too large",             row(Kind::TooLarge, NotApplied)),
     (Code::InvalidArgument,    "revision of auth store is old",    row(Kind::Unauthenticated, NotApplied).stale_token()),
@@ -102,11 +105,23 @@ impl Classification {
         }
     }
 
+    const fn uncertain(self) -> Classification {
+        Classification {
+            outcome: Unknown,
+            retryable: false,
+            ..self
+        }
+    }
+
     /// Classifies `failure` of a call with `effect`.
     pub(crate) fn of(failure: &Failure, effect: Effect) -> Classification {
         let classification = Classification::of_write(failure);
         match effect {
-            Effect::Write => classification,
+            Effect::WriteWithReads if may_come_from_a_read(classification.kind) => {
+                classification.uncertain()
+            }
+            Effect::Promotion if may_follow_a_promotion(failure) => classification.uncertain(),
+            Effect::Write | Effect::WriteWithReads | Effect::Promotion => classification,
             // A read changes nothing, so it can be repeated after any transient failure.
             Effect::Read => Classification {
                 outcome: NotApplied,
@@ -137,14 +152,31 @@ impl Classification {
             Failure::InvalidResponse(_) => row(Kind::Internal, Unknown),
             Failure::Closed => row(Kind::Closed, NotApplied),
             Failure::NoToken { .. } => row(Kind::Unauthenticated, NotApplied),
-            Failure::Status { code, message } => STATUSES
-                .iter()
-                .find(|(of, text, _)| of == code && message.contains(text))
-                .map_or(row(Kind::Internal, Unknown), |&(_, _, classification)| {
-                    classification
-                }),
+            Failure::RequestTooLarge(_) => row(Kind::TooLarge, NotApplied),
+            Failure::Status { code, message } => {
+                let code = status_codes::restore(*code, message);
+                STATUSES
+                    .iter()
+                    .find(|(of, text, _)| *of == code && message.contains(text))
+                    .map_or(row(Kind::Internal, Unknown), |&(_, _, row)| row)
+            }
         }
     }
+}
+
+fn may_come_from_a_read(kind: Kind) -> bool {
+    matches!(
+        kind,
+        Kind::Compacted | Kind::FutureRevision | Kind::PermissionDenied
+    )
+}
+
+fn may_follow_a_promotion(failure: &Failure) -> bool {
+    let texts = [
+        "etcdserver: no leader",
+        "etcdserver: can only promote a learner member",
+    ];
+    matches!(failure, Failure::Status { message, .. } if texts.contains(&message.as_str()))
 }
 
 #[cfg(test)]

@@ -255,6 +255,7 @@ mod process;
 mod recipes;
 mod registry;
 mod session;
+mod status_codes;
 mod telemetry;
 mod txn;
 mod watch;

@@ -87,6 +87,13 @@ async fn the_client_gets_and_renews_tokens() {
             (error.kind, error.outcome),
             (Kind::PermissionDenied, Outcome::NotApplied)
         );
+        let lock = alice.lock("b/lock");
+        let denied = tokio::time::timeout(super::TIMEOUT, lock.lock()).await;
+        let error = denied
+            .expect("it is not repeated")
+            .err()
+            .expect("not permitted");
+        assert_eq!(error.kind, Kind::PermissionDenied);
         let anonymous = client(server)
             .put("a/k", "2")
             .await

@@ -1,25 +1,64 @@
-//! The client behind `etcd grpc-proxy`, which passes on only some headers.
+//! The client behind `etcd grpc-proxy`, which passes on only some headers, and errors without their codes.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Credentials, KeyRange, Notice, Watch};
-use keystead_tests::{Kind, Server, free_address, oracle};
+use keystead_client::{
+    Client, ConnectOptions, Credentials, KeyRange, Kind, Notice, Outcome, Put, Watch,
+};
+use keystead_tests::Kind::Etcd;
+use keystead_tests::{Server, free_address, oracle};
+use tempfile::TempDir;
+
+/// The largest message between the proxy and the server.
+const MESSAGE_BYTES: usize = 10_000;
 
 /// A process that ends with the test.
-struct Proxy(Child);
+struct Proxy {
+    process: Child,
+    _directory: TempDir,
+}
+
+impl Proxy {
+    /// Returns a proxy for `server` and a client of it, whose first call waits until the proxy listens.
+    fn start(server: &Server, credentials: Option<Credentials>) -> (Proxy, Client) {
+        let address = free_address();
+        let directory = tempfile::tempdir().expect("a directory");
+        let process = Command::new(oracle("etcd").expect("the server runs"))
+            .args(["grpc-proxy", "start"])
+            .arg(format!("--endpoints={}", server.address()))
+            .arg(format!("--listen-addr={address}"))
+            .arg(format!("--data-dir={}", directory.path().display()))
+            .arg(format!("--max-send-bytes={MESSAGE_BYTES}"))
+            .arg(format!("--max-recv-bytes={MESSAGE_BYTES}"))
+            .stderr(Stdio::null())
+            .spawn();
+        let proxy = Proxy {
+            process: process.expect("the proxy starts"),
+            _directory: directory,
+        };
+        let client = Client::lazy(ConnectOptions {
+            credentials,
+            ..ConnectOptions::new([format!("http://{address}")])
+        });
+        (
+            proxy,
+            client.expect("a valid URL").with_deadline(super::TIMEOUT),
+        )
+    }
+}
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        let _ended = self.0.kill();
-        let _status = self.0.wait();
+        let _ended = self.process.kill();
+        let _status = self.process.wait();
     }
 }
 
 #[tokio::test]
 async fn a_user_is_known_behind_the_proxy_of_etcd() {
     let flags = ["--bcrypt-cost", "4"];
-    let Some(server) = Server::start(Kind::Etcd, &flags, &[]).await else {
+    let Some(server) = Server::start(Etcd, &flags, &[]).await else {
         return;
     };
     let direct = super::client(&server);
@@ -28,25 +67,7 @@ async fn a_user_is_known_behind_the_proxy_of_etcd() {
     direct.grant_role("root", "root").await.expect("a grant");
     direct.enable_auth().await.expect("root exists");
 
-    let address = free_address();
-    let directory = tempfile::tempdir().expect("a directory");
-    let proxy = Command::new(oracle("etcd").expect("the server runs"))
-        .args(["grpc-proxy", "start"])
-        .arg(format!("--endpoints={}", server.address()))
-        .arg(format!("--listen-addr={address}"))
-        .arg(format!("--data-dir={}", directory.path().display()))
-        .stderr(Stdio::null())
-        .spawn();
-    let _proxy = Proxy(proxy.expect("the proxy starts"));
-
-    let client = Client::lazy(ConnectOptions {
-        credentials: Some(Credentials::new("root", "secret")),
-        ..ConnectOptions::new([format!("http://{address}")])
-    });
-    // The first call waits until the proxy listens.
-    let client = client
-        .expect("a valid URL")
-        .with_deadline(Duration::from_secs(60));
+    let (_proxy, client) = Proxy::start(&server, Some(Credentials::new("root", "secret")));
     client.put("k", "1").await.expect("the token is passed on");
     let watcher = client.watch(Watch::new(KeyRange::key("k"))).await;
     let watcher = watcher.expect("the token is passed on for streams too");
@@ -54,4 +75,55 @@ async fn a_user_is_known_behind_the_proxy_of_etcd() {
     let notice = tokio::time::timeout(Duration::from_secs(60), watcher.next()).await;
     let notice = notice.expect("in time").expect("the watch goes on");
     assert!(matches!(notice, Some(Notice::Events { .. })), "{notice:?}");
+
+    let changed = client.change_password("root", "secret").await;
+    changed.expect("this ends the user's tokens");
+    client.put("k", "3").await.expect("the token is renewed");
+}
+
+#[tokio::test]
+async fn errors_keep_their_kind_and_outcome_behind_the_proxy_of_etcd() {
+    let Some(server) = Server::start(Etcd, &[], &[]).await else {
+        return;
+    };
+    let (_proxy, client) = Proxy::start(&server, None);
+    let large = Put::new("k", vec![7; MESSAGE_BYTES]);
+    super::client(&server)
+        .put_with(large.clone())
+        .await
+        .expect("a write");
+    let small = || Put::new("k", "small");
+    for (put, kind, outcome) in [
+        (
+            Put::new("", "v"),
+            Kind::InvalidArgument,
+            Outcome::NotApplied,
+        ),
+        (
+            Put {
+                lease: 1,
+                ..small()
+            },
+            Kind::LeaseNotFound,
+            Outcome::NotApplied,
+        ),
+        (large, Kind::TooLarge, Outcome::NotApplied),
+        (
+            Put {
+                prev_kv: true,
+                ..small()
+            },
+            Kind::TooLarge,
+            Outcome::Unknown,
+        ),
+    ] {
+        let error = client.put_with(put).await.expect_err("it fails");
+        assert_eq!((error.kind, error.outcome), (kind, outcome), "{error}");
+    }
+    let stored = client
+        .get("k")
+        .await
+        .expect("a read")
+        .expect("the key exists");
+    assert_eq!(stored.value, "small");
 }

@@ -3,8 +3,9 @@
 use keystead_client::{
     Client, Compare, Delete, KeyRange, Kind, Op, OpResult, Outcome, Put, Range, Relation, Txn,
 };
+use keystead_tests::Cluster;
 
-use super::{client, on_each};
+use super::{SERVERS, client, on_each};
 
 fn put(key: &'static str, value: &'static str) -> Op {
     Op::Put(Put::new(key, value))
@@ -177,4 +178,31 @@ async fn an_invalid_transaction_is_refused_and_not_applied() {
         assert_eq!(stored.count, 0);
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_refused_read_beside_a_write_has_an_unknown_outcome_because_etcd_writes_on_other_members()
+{
+    for server in SERVERS {
+        let Some(cluster) = Cluster::start(server, 2, &[]).await else {
+            continue;
+        };
+        let [asked, other] = [0, 1].map(|member| client(&cluster.members()[member]));
+        let future = Op::Range(Range {
+            revision: 1000,
+            ..Range::new(KeyRange::key("k"))
+        });
+        let plain = Txn::when([]).then([put("k", "v"), future]);
+        let nested = Txn::when([]).then([Op::Txn(plain.clone())]);
+        let is_etcd = server == keystead_tests::Kind::Etcd;
+        for (txn, outcome, written) in [
+            (nested, Outcome::NotApplied, false),
+            (plain, Outcome::Unknown, is_etcd),
+        ] {
+            let error = asked.txn(txn).await.expect_err("the read is refused");
+            assert_eq!((error.kind, error.outcome), (Kind::FutureRevision, outcome));
+            let stored = other.get("k").await.expect("a read");
+            assert_eq!(stored.is_some(), written, "{server:?}");
+        }
+    }
 }

@@ -23,6 +23,8 @@ pub(crate) enum Failure {
     },
     /// The server answered with an error status.
     Status { code: Code, message: String },
+    /// gRPC's size limit stopped a message that has the length of the request.
+    RequestTooLarge(String),
     /// The server rejected the user and password, so the call itself was not sent.
     NoToken { code: Code, message: String },
     /// The response is not valid gRPC, or not the message type of this RPC.
@@ -46,6 +48,19 @@ impl Failure {
         }
     }
 
+    /// Distinguishes a request that is too large from a response that is. Their texts differ only in the length.
+    pub(super) fn of_request(self, request_bytes: usize) -> Failure {
+        match self {
+            Failure::Status {
+                code: Code::ResourceExhausted,
+                message,
+            } if message.contains(&format!("larger than max ({request_bytes} vs.")) => {
+                Failure::RequestTooLarge(message)
+            }
+            other => other,
+        }
+    }
+
     /// The gRPC status code and the message.
     pub(crate) fn into_status(self) -> (Code, String) {
         match self {
@@ -64,6 +79,7 @@ impl Failure {
             Failure::Status { code, message } | Failure::NoToken { code, message } => {
                 (code, message)
             }
+            Failure::RequestTooLarge(text) => (Code::ResourceExhausted, text),
             Failure::InvalidResponse(text) => (Code::Internal, text),
             Failure::Closed => (Code::Cancelled, "the client is closed".to_owned()),
         }

@@ -11,7 +11,7 @@ use tonic::Code;
 use super::failure::Failure;
 
 /// One byte for the compression flag and a big-endian length.
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 
 /// Encodes a message with its prefix.
 ///

@@ -435,7 +435,8 @@ impl Channel {
             let begin = self.sink.as_ref().map(|_| Instant::now());
             let ended = connection
                 .unary(head, message.clone(), &mut last.sent)
-                .await;
+                .await
+                .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
             if let (Some(sink), Some(begin)) = (&self.sink, begin) {
                 sink.get().attempt(&telemetry::Attempt {
                     rpc: head.path,

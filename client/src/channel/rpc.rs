@@ -11,6 +11,12 @@ pub(crate) enum Effect {
     Read,
     /// The call may change something, so it is repeated only if it certainly was not applied.
     Write,
+    /// A transaction that writes, and has a read that the server may refuse. Up to etcd 3.6 only the answering member
+    /// runs such reads. If it refuses one, the other members still apply the writes.
+    WriteWithReads,
+    /// The promotion of a learner. A follower of etcd forwards it again if the leader's answer is lost, and returns
+    /// the last refusal.
+    Promotion,
 }
 
 /// An RPC with request type `Q` and response type `A`.
@@ -21,20 +27,20 @@ pub(crate) struct Rpc<Q, A> {
 }
 
 impl<Q, A> Rpc<Q, A> {
-    const fn read(path: &'static str) -> Self {
+    const fn new(path: &'static str, effect: Effect) -> Self {
         Rpc {
             path,
-            effect: Effect::Read,
+            effect,
             messages: PhantomData,
         }
     }
 
+    const fn read(path: &'static str) -> Self {
+        Rpc::new(path, Effect::Read)
+    }
+
     const fn write(path: &'static str) -> Self {
-        Rpc {
-            path,
-            effect: Effect::Write,
-            messages: PhantomData,
-        }
+        Rpc::new(path, Effect::Write)
     }
 }
 
@@ -45,6 +51,8 @@ pub(crate) const PUT: Rpc<PutRequest, PutResponse> = Rpc::write("/etcdserverpb.K
 pub(crate) const DELETE_RANGE: Rpc<DeleteRangeRequest, DeleteRangeResponse> =
     Rpc::write("/etcdserverpb.KV/DeleteRange");
 pub(crate) const TXN: Rpc<TxnRequest, TxnResponse> = Rpc::write("/etcdserverpb.KV/Txn");
+pub(crate) const TXN_WITH_READS: Rpc<TxnRequest, TxnResponse> =
+    Rpc::new("/etcdserverpb.KV/Txn", Effect::WriteWithReads);
 /// A transaction whose operations, including nested ones, only read.
 pub(crate) const READ_TXN: Rpc<TxnRequest, TxnResponse> = Rpc::read("/etcdserverpb.KV/Txn");
 pub(crate) const COMPACT: Rpc<CompactionRequest, CompactionResponse> =
@@ -70,7 +78,7 @@ pub(crate) const MEMBER_REMOVE: Rpc<MemberRemoveRequest, MemberRemoveResponse> =
 pub(crate) const MEMBER_UPDATE: Rpc<MemberUpdateRequest, MemberUpdateResponse> =
     Rpc::write("/etcdserverpb.Cluster/MemberUpdate");
 pub(crate) const MEMBER_PROMOTE: Rpc<MemberPromoteRequest, MemberPromoteResponse> =
-    Rpc::write("/etcdserverpb.Cluster/MemberPromote");
+    Rpc::new("/etcdserverpb.Cluster/MemberPromote", Effect::Promotion);
 pub(crate) const STATUS: Rpc<StatusRequest, StatusResponse> =
     Rpc::read("/etcdserverpb.Maintenance/Status");
 /// An alarm request that only lists alarms.

@@ -107,6 +107,15 @@ impl Txn {
         })
     }
 
+    /// Whether the server may refuse a read outside of nested transactions, although it accepts the conditions.
+    fn has_refusable_read(&self) -> bool {
+        let is_compared = |keys| self.when.iter().any(|compare| &compare.keys == keys);
+        self.then.iter().chain(&self.otherwise).any(|op| match op {
+            Op::Range(range) => range.revision != 0 || !is_compared(&range.keys),
+            Op::Put(_) | Op::Delete(_) | Op::Txn(_) => false,
+        })
+    }
+
     pub(crate) fn into_request(self, namespace: &Namespace) -> TxnRequest {
         let ops = |ops: Vec<Op>| {
             ops.into_iter()
@@ -176,6 +185,8 @@ impl Client {
     pub async fn txn(&self, txn: Txn) -> Result<TxnResult> {
         let rpc = if txn.only_reads() {
             &rpc::READ_TXN
+        } else if txn.has_refusable_read() {
+            &rpc::TXN_WITH_READS
         } else {
             &rpc::TXN
         };
@@ -210,6 +221,18 @@ mod tests {
         assert!(!Txn::when([]).otherwise([write()]).only_reads());
         let nested = Txn::when([]).otherwise([read(), write()]);
         assert!(!Txn::when([]).then([Op::Txn(nested)]).only_reads());
+    }
+
+    #[test]
+    fn only_a_current_read_of_a_compared_key_cannot_be_refused() {
+        for (key, revision, refusable) in [("k", 0, false), ("k", 1, true), ("other", 0, true)] {
+            let read = Range {
+                revision,
+                ..Range::new(KeyRange::key(key))
+            };
+            let txn = Txn::when([Compare::missing("k")]).otherwise([Op::Range(read)]);
+            assert_eq!(txn.has_refusable_read(), refusable, "{key} at {revision}");
+        }
     }
 
     #[test]

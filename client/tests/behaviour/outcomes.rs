@@ -23,6 +23,7 @@ async fn a_write_that_certainly_did_not_run_is_repeated() {
         Act::ResetHead(REFUSED_STREAM),
         Act::GoAwayBefore,
         Act::Refuse(14, "etcdserver: no leader"),
+        Act::Refuse(2, "etcdserver: no leader"),
         Act::Refuse(14, "etcdserver: rpc not supported for learner"),
         Act::Refuse(9, "etcdserver: rpc not supported for learner"),
         Act::Refuse(2, "etcdserver: too many requests"),
@@ -101,6 +102,7 @@ async fn a_write_that_may_have_run_is_reported_and_never_repeated() {
 #[tokio::test]
 async fn a_permanent_refusal_is_returned_with_the_text_of_the_server() {
     for (code, text, kind) in [
+        (2, "auth: revision in header is old", Kind::Unauthenticated),
         (3, "etcdserver: key is not provided", Kind::InvalidArgument),
         (3, "etcdserver: request is too large", Kind::TooLarge),
         (3, "etcdserver: user name is empty", Kind::Unauthenticated),
@@ -118,7 +120,7 @@ async fn a_permanent_refusal_is_returned_with_the_text_of_the_server() {
         (7, "etcdserver: permission denied", Kind::PermissionDenied),
         (
             8,
-            "grpc: received message larger than max (3 vs. 2)",
+            "grpc: received message larger than max (6 vs. 2)",
             Kind::TooLarge,
         ),
         (
@@ -160,6 +162,25 @@ async fn a_permanent_refusal_is_returned_with_the_text_of_the_server() {
         );
         assert!(!error.retryable, "{text}");
         assert_eq!((fake.requests(), fake.ran().len()), (1, 0), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_promotion_that_a_follower_may_have_repeated_has_an_unknown_outcome() {
+    let behind = "etcdserver: can only promote a learner member which is in sync with leader";
+    for (code, text, outcome) in [
+        (14, "etcdserver: no leader", Outcome::Unknown),
+        (
+            9,
+            "etcdserver: can only promote a learner member",
+            Outcome::Unknown,
+        ),
+        (9, behind, Outcome::NotApplied),
+    ] {
+        let fake = Fake::start([Act::Refuse(code, text)]).await;
+        let client = Client::lazy(fake.options()).expect("the URL is valid");
+        let error = client.promote_member(1).await.expect_err("it is refused");
+        assert_eq!((error.outcome, fake.requests()), (outcome, 1), "{text}");
     }
 }
 
