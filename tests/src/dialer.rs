@@ -1,14 +1,18 @@
-//! Finds the process at the other end of a loopback connection, from /proc. A relay uses it to identify the member that
+//! Finds the process at the other end of a loopback connection. A relay uses it to identify the member that
 //! connected. It needs no special rights.
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, SocketAddrV4};
+
+use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
 
 /// The process among `pids` that opened the connection from `near` to `far`. `None` if it is another process or has
 /// closed the connection.
 pub fn connecting_process(near: SocketAddr, far: SocketAddr, pids: &[u32]) -> Option<u32> {
-    let table = fs::read_to_string("/proc/net/tcp").ok()?;
-    let socket = format!("socket:[{}]", inode(&table, near.port(), far.port())?);
+    let (SocketAddr::V4(near), SocketAddr::V4(far)) = (near, far) else {
+        return None;
+    };
+    let socket = format!("socket:[{}]", inode(near, far)?);
     let holds = |pid: &&u32| {
         let files = fs::read_dir(format!("/proc/{pid}/fd"));
         let mut targets = files
@@ -20,19 +24,36 @@ pub fn connecting_process(near: SocketAddr, far: SocketAddr, pids: &[u32]) -> Op
     pids.iter().find(holds).copied()
 }
 
-/// The inode of the socket between two ports, from the text of /proc/net/tcp. A socket that no process holds has inode
-/// 0 and is skipped.
-fn inode(table: &str, near: u16, far: u16) -> Option<&str> {
-    let ends_with = |address: &str, port: u16| {
-        let hex = address.rsplit(':').next();
-        hex.and_then(|hex| u16::from_str_radix(hex, 16).ok()) == Some(port)
-    };
-    let row = table.lines().skip(1).find_map(|line| {
-        let mut words = line.split_whitespace().skip(1);
-        let (local, remote) = (words.next()?, words.next()?);
-        (ends_with(local, near) && ends_with(remote, far)).then(|| words.nth(6))
-    });
-    row.flatten().filter(|inode| *inode != "0")
+/// The inode of the socket from `near` to `far`; see sock_diag(7). Reading /proc/net/tcp instead would format every
+/// socket of the machine.
+fn inode(near: SocketAddrV4, far: SocketAddrV4) -> Option<u32> {
+    const SOCK_DIAG_BY_FAMILY: [u8; 2] = 20u16.to_ne_bytes();
+    const NLM_F_REQUEST: [u8; 2] = 1u16.to_ne_bytes();
+    const AF_INET: u8 = 2;
+    const IPPROTO_TCP: u8 = 6;
+    #[rustfmt::skip]
+    let request = [
+        // nlmsghdr: length, type, flags, sequence number and sender.
+        &72u32.to_ne_bytes()[..], &SOCK_DIAG_BY_FAMILY, &NLM_F_REQUEST, &[0; 8],
+        // inet_diag_req_v2: a socket in any state.
+        &[AF_INET, IPPROTO_TCP, 0, 0], &[0xff; 4],
+        // inet_diag_sockid: ports, addresses, any interface and any cookie.
+        &near.port().to_be_bytes(), &far.port().to_be_bytes(),
+        &near.ip().octets(), &[0; 12], &far.ip().octets(), &[0; 12], &[0; 4], &[0xff; 8],
+    ];
+    let kernel = socket_with(
+        AddressFamily::NETLINK,
+        SocketType::DGRAM,
+        SocketFlags::CLOEXEC,
+        Some(netlink::SOCK_DIAG),
+    );
+    let kernel = kernel.expect("the kernel has sock_diag");
+    rustix::io::write(&kernel, &request.concat()).ok()?;
+    // nlmsghdr and inet_diag_msg, which ends with the inode. An error has another type.
+    let mut answer = [0; 88];
+    rustix::io::read(&kernel, &mut answer).ok()?;
+    let inode = u32::from_ne_bytes(*answer.last_chunk()?);
+    (answer[4..6] == SOCK_DIAG_BY_FAMILY).then_some(inode)
 }
 
 #[cfg(test)]
