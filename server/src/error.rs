@@ -40,6 +40,14 @@ impl GrpcStatus {
     /// The health service does not know the requested service.
     pub const UNKNOWN_HEALTH_SERVICE: Self = Self::of(Code::NotFound, "unknown service");
 
+    /// A unary call has no message.
+    pub const NO_MESSAGE: Self = Self::of(Code::Unknown, "EOF");
+    /// A call that is answered with a stream has no message.
+    pub const NO_MESSAGE_FOR_STREAM: Self = Self::of(
+        Code::Internal,
+        "cardinality violation: received no request message from non-client-streaming RPC",
+    );
+
     /// The request has an action that etcd does not know.
     pub const UNKNOWN_METHOD: Self = Self::of(Code::Unknown, "etcdserver: unknown method");
     /// The target of a downgrade is not of the form 3.5 or 3.5.0.

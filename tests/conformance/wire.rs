@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
+const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 /// How long the server may take to end a stream.
@@ -109,6 +110,10 @@ async fn malformed_request_bodies_get_the_same_errors() {
                 let answer = send(session.server(), path, &[GRPC], body).await;
                 session.note(format!("{path}, {what}: {answer}"));
             }
+        }
+        for body in [&[], &put[..3]] {
+            let answer = send(session.server(), SNAPSHOT, &[GRPC], body).await;
+            session.note(format!("{SNAPSHOT}, {body:?}: {answer}"));
         }
     })
     .await;

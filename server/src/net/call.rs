@@ -5,6 +5,7 @@
 use std::rc::Rc;
 use std::str;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use bytes::Bytes;
 use h2::RecvStream;
@@ -83,22 +84,35 @@ impl Call {
     /// Reads the message of a unary call and passes it to `then`. Usually the message has already
     /// arrived, and `then` runs at once; otherwise it runs in a task of its own. A call without a
     /// message is refused.
-    pub fn unary(self, then: impl FnOnce(Bytes, Metadata, Reply) + 'static) {
+    pub fn unary(mut self, then: impl FnOnce(Bytes, Metadata, Reply) + 'static) {
+        self.incoming = self.incoming.of_unary();
+        self.with_message(GrpcStatus::NO_MESSAGE, then);
+    }
+
+    /// Like [`Call::unary`], for a call that is answered with a stream. grpc-go has other errors for these.
+    pub fn server_stream(self, then: impl FnOnce(Bytes, Metadata, Reply) + 'static) {
+        self.with_message(GrpcStatus::NO_MESSAGE_FOR_STREAM, then);
+    }
+
+    fn with_message(
+        self,
+        missing: GrpcStatus,
+        then: impl FnOnce(Bytes, Metadata, Reply) + 'static,
+    ) {
         let Self {
             metadata,
-            incoming,
+            mut incoming,
             reply,
             ..
         } = self;
-        let mut incoming = incoming.of_unary();
         let mut unregistered = Context::from_waker(Waker::noop());
         match incoming.poll_message(&mut unregistered) {
-            Poll::Ready(message) => pass_on(message, metadata, reply, then),
+            Poll::Ready(message) => pass_on(message, &missing, metadata, reply, then),
             Poll::Pending => {
                 spawn_local(async move {
-                    let message = incoming.message().await;
+                    let message = message_within(metadata.timeout, &mut incoming).await;
                     reply.backlog.room().await;
-                    pass_on(message, metadata, reply, then);
+                    pass_on(message, &missing, metadata, reply, then);
                 });
             }
         }
@@ -160,8 +174,20 @@ impl Reply {
     }
 }
 
+async fn message_within(
+    timeout: Option<Duration>,
+    incoming: &mut Incoming,
+) -> Result<Option<Bytes>, GrpcStatus> {
+    let Some(timeout) = timeout else {
+        return incoming.message().await;
+    };
+    let message = tokio::time::timeout(timeout, incoming.message()).await;
+    message.map_err(|_| GrpcStatus::deadline_exceeded())?
+}
+
 fn pass_on(
     message: Result<Option<Bytes>, GrpcStatus>,
+    missing: &GrpcStatus,
     metadata: Metadata,
     mut reply: Reply,
     then: impl FnOnce(Bytes, Metadata, Reply),
@@ -171,7 +197,7 @@ fn pass_on(
             reply.meter.take_request(&message);
             then(message, metadata, reply);
         }
-        Ok(None) => reply.refuse(&GrpcStatus::new(Code::Unknown, "EOF")),
+        Ok(None) => reply.refuse(missing),
         Err(status) => reply.refuse(&status),
     }
 }
@@ -269,7 +295,7 @@ fn wrong_content_type(headers: &HeaderMap) -> GrpcStatus {
     GrpcStatus::new(Code::InvalidArgument, text)
 }
 
-fn read_timeout(value: &[u8]) -> Result<std::time::Duration, GrpcStatus> {
+fn read_timeout(value: &[u8]) -> Result<Duration, GrpcStatus> {
     grpc::parse_timeout(value).map_err(|error| {
         GrpcStatus::new(Code::Internal, format!("malformed grpc-timeout: {error}"))
     })

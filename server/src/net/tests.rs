@@ -221,6 +221,16 @@ async fn a_request_that_is_not_grpc_is_refused_with_a_clear_text() {
 }
 
 #[tokio::test]
+async fn a_call_whose_message_never_comes_ends_at_its_deadline() {
+    let port = Port::open();
+    let client = port.client().await;
+    let head = request("/t/Echo", &[GRPC, ("grpc-timeout", "10m")]);
+    let (response, _unfinished) = client.open(head).await;
+    let response = timeout(TIMEOUT, response).await.expect("in time");
+    assert_eq!(response.expect("a response").headers()["grpc-status"], "4");
+}
+
+#[tokio::test]
 async fn a_message_above_the_size_limit_is_refused_and_the_connection_stays_open() {
     let port = Port::open();
     let client = port.client().await;

@@ -21,7 +21,7 @@ pub(super) fn check(call: Call) {
 /// Sends one status and stays open, because the status does not change while the member serves.
 /// Unlike Check, it accepts unknown names.
 pub(super) fn watch(call: Call) {
-    call.unary(|message, _, reply| {
+    call.server_stream(|message, _, reply| {
         let request = match decode_in_stream(&message) {
             Ok(request) => request,
             Err(status) => return reply.refuse(&status),

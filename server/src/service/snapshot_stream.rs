@@ -1,5 +1,5 @@
 //! The Maintenance service's Snapshot: builds a snapshot file and sends it as fast as the client
-//! reads. Both happen on low-priority threads.
+//! reads. Low-priority threads write and read the file.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -25,7 +25,7 @@ const QUEUED_MESSAGES: usize = 32;
 /// Serves the call in its own task.
 pub(super) fn serve(member: &Arc<Member>, call: Call) {
     let member = member.clone();
-    call.unary(move |message, metadata, reply| {
+    call.server_stream(move |message, metadata, reply| {
         if let Err(status) = decode_in_stream::<SnapshotRequest>(&message) {
             return reply.refuse(&status);
         }
