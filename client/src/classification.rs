@@ -23,7 +23,7 @@ pub(crate) struct Classification {
 }
 
 /// What a server's status means for a write: its code, a part of its message, and the classification. The first
-/// matching row decides.
+/// matching row decides. Some [`Effect`]s make the outcome less certain.
 ///
 /// `NotApplied` is used where etcd refuses a request before it is proposed, or where applying it fails. Errors after
 /// the proposal (leader changed, request timed out, server stopped) leave the outcome open: the entry may still be
@@ -43,7 +43,7 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::Unknown,            "",                                 row(Kind::Internal, Unknown)),
     (Code::ResourceExhausted,  "too many requests",                row(Kind::TooManyRequests, NotApplied).retryable()),
     (Code::ResourceExhausted,  "database space exceeded",          row(Kind::NoSpace, Unknown)),
-    // Behind a proxy the message may be the response. See `Failure::RequestTooLarge`.
+    // A proxy also says this of a response, after the write was applied. See `Failure::RequestTooLarge`.
     (Code::ResourceExhausted,  "message larger than max",          row(Kind::TooLarge, Unknown)),
     (Code::ResourceExhausted,  "",                                 row(Kind::TooManyRequests, Unknown)),
     (Code::InvalidArgument,    "request is too large",             row(Kind::TooLarge, NotApplied)),
@@ -63,6 +63,8 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::FailedPrecondition, "not capable",                      row(Kind::Unimplemented, NotApplied)),
     (Code::FailedPrecondition, "user name not found",              row(Kind::NotFound, NotApplied)),
     (Code::FailedPrecondition, "role name not found",              row(Kind::NotFound, NotApplied)),
+    // Each member of etcd 3.6 applies the addition with its own `--max-learners`.
+    (Code::FailedPrecondition, "too many learner members",         row(Kind::FailedPrecondition, Unknown)),
     (Code::FailedPrecondition, "",                                 row(Kind::FailedPrecondition, NotApplied)),
     (Code::AlreadyExists,      "",                                 row(Kind::FailedPrecondition, NotApplied)),
     (Code::Unimplemented,      "",                                 row(Kind::Unimplemented, NotApplied)),
@@ -164,6 +166,7 @@ impl Classification {
     }
 }
 
+/// See [`Effect::WriteWithReads`].
 fn may_come_from_a_read(kind: Kind) -> bool {
     matches!(
         kind,
@@ -171,12 +174,13 @@ fn may_come_from_a_read(kind: Kind) -> bool {
     )
 }
 
+/// See [`Effect::Promotion`].
 fn may_follow_a_promotion(failure: &Failure) -> bool {
-    let texts = [
-        "etcdserver: no leader",
-        "etcdserver: can only promote a learner member",
-    ];
-    matches!(failure, Failure::Status { message, .. } if texts.contains(&message.as_str()))
+    let Failure::Status { message, .. } = failure else {
+        return false;
+    };
+    let texts = ["no leader", "can only promote", "member not found"];
+    texts.iter().any(|text| message.contains(text))
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ struct Proxy {
 
 impl Proxy {
     /// Returns a proxy for `server` and a client of it, whose first call waits until the proxy listens.
-    fn start(server: &Server, credentials: Option<Credentials>) -> (Proxy, Client) {
+    fn start(server: &Server, credentials: Option<Credentials>, flags: &[&str]) -> (Proxy, Client) {
         let address = free_address();
         let directory = tempfile::tempdir().expect("a directory");
         let process = Command::new(oracle("etcd").expect("the server runs"))
@@ -31,6 +31,7 @@ impl Proxy {
             .arg(format!("--data-dir={}", directory.path().display()))
             .arg(format!("--max-send-bytes={MESSAGE_BYTES}"))
             .arg(format!("--max-recv-bytes={MESSAGE_BYTES}"))
+            .args(flags)
             .stderr(Stdio::null())
             .spawn();
         let proxy = Proxy {
@@ -67,7 +68,7 @@ async fn a_user_is_known_behind_the_proxy_of_etcd() {
     direct.grant_role("root", "root").await.expect("a grant");
     direct.enable_auth().await.expect("root exists");
 
-    let (_proxy, client) = Proxy::start(&server, Some(Credentials::new("root", "secret")));
+    let (_proxy, client) = Proxy::start(&server, Some(Credentials::new("root", "secret")), &[]);
     client.put("k", "1").await.expect("the token is passed on");
     let watcher = client.watch(Watch::new(KeyRange::key("k"))).await;
     let watcher = watcher.expect("the token is passed on for streams too");
@@ -86,7 +87,7 @@ async fn errors_keep_their_kind_and_outcome_behind_the_proxy_of_etcd() {
     let Some(server) = Server::start(Etcd, &[], &[]).await else {
         return;
     };
-    let (_proxy, client) = Proxy::start(&server, None);
+    let (_proxy, client) = Proxy::start(&server, None, &[]);
     let large = Put::new("k", vec![7; MESSAGE_BYTES]);
     super::client(&server)
         .put_with(large.clone())
@@ -126,4 +127,20 @@ async fn errors_keep_their_kind_and_outcome_behind_the_proxy_of_etcd() {
         .expect("a read")
         .expect("the key exists");
     assert_eq!(stored.value, "small");
+}
+
+/// The namespace changes the request's length, so the client cannot tell which message was too large.
+#[tokio::test]
+async fn a_lock_that_is_too_large_for_the_proxy_is_not_requested_again() {
+    let Some(server) = Server::start(Etcd, &[], &[]).await else {
+        return;
+    };
+    let (_proxy, client) = Proxy::start(&server, None, &["--namespace=ns/"]);
+    let lock = client.lock("l".repeat(MESSAGE_BYTES));
+    let refused = tokio::time::timeout(super::TIMEOUT, lock.lock()).await;
+    let error = refused.expect("in time").err().expect("it is too large");
+    assert_eq!(
+        (error.kind, error.outcome),
+        (Kind::TooLarge, Outcome::Unknown)
+    );
 }

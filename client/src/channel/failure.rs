@@ -23,7 +23,7 @@ pub(crate) enum Failure {
     },
     /// The server answered with an error status.
     Status { code: Code, message: String },
-    /// gRPC's size limit stopped a message that has the length of the request.
+    /// The request exceeded gRPC's size limit.
     RequestTooLarge(String),
     /// The server rejected the user and password, so the call itself was not sent.
     NoToken { code: Code, message: String },

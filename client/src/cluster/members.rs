@@ -141,7 +141,8 @@ impl Client {
     /// Promotes a learner to a voting member.
     ///
     /// # Errors
-    /// `NotFound`; `FailedPrecondition`: the member already has a vote, or has not caught up with the leader. See
+    /// `NotFound`; `FailedPrecondition`: the member already has a vote, or has not caught up with the leader. Their
+    /// outcome is `Unknown`, because a follower of etcd repeats a promotion whose answer it lost. See
     /// [`Client::add_member`] for the rest.
     pub async fn promote_member(&self, id: u64) -> Result<Members> {
         let request = MemberPromoteRequest { id };

@@ -16,7 +16,7 @@ use super::queue_entry::{
 use super::turn::Place;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result};
+use crate::error::{Error, Outcome, Result};
 use crate::key_range::KeyRange;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range};
@@ -144,8 +144,6 @@ impl Acquisition {
             }
             match self.client.txn(self.enqueue_txn()).await {
                 Ok(done) => break self.read(&done, may_be_created_late),
-                // Repeating the request cannot make the outcome certain.
-                Err(error) if error.kind == Kind::PermissionDenied => break Err(error),
                 Err(error) => {
                     may_be_created_late |= error.outcome == Outcome::Unknown;
                     if !may_be_created_late || !is_transient(&error) {

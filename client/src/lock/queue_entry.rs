@@ -217,13 +217,16 @@ pub(super) fn remove_key(
     // The task holds neither the session nor the client: when they are dropped, the lease ends and the key with it.
     let weak = Arc::downgrade(session);
     session.run(async move {
-        let mut deleted = false;
+        let mut is_gone = false;
         for delay in delays {
             sleep(*delay).await;
             let answer = channel.call(&rpc::DELETE_RANGE, &request, &options).await;
-            deleted = answer.is_ok();
+            // A user who may not delete the key was not allowed to create it either.
+            is_gone = answer
+                .err()
+                .is_none_or(|error| error.kind == Kind::PermissionDenied);
         }
-        if let (true, Some(session)) = (deleted, weak.upgrade()) {
+        if let (true, Some(session)) = (is_gone, weak.upgrade()) {
             session.names().free(&name);
         }
     });
@@ -235,12 +238,14 @@ pub(crate) fn lost(why: impl std::fmt::Display) -> Error {
     Error::local(Kind::LockLost, Code::Aborted, message)
 }
 
-/// Whether the failure may be transient. A full store is not: it needs an operator.
+/// Whether the failure may be transient. Some refusals are not, although their outcome is unknown.
 pub(crate) fn is_transient(error: &Error) -> bool {
-    error.kind != Kind::NoSpace
-        && (error.retryable
-            || error.outcome == Outcome::Unknown
-            || matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded))
+    !matches!(
+        error.kind,
+        Kind::NoSpace | Kind::TooLarge | Kind::PermissionDenied
+    ) && (error.retryable
+        || error.outcome == Outcome::Unknown
+        || matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded))
 }
 
 /// The `count` oldest entries below `prefix`, or the newest for `Order::Descending`.

@@ -222,7 +222,11 @@ impl RegistrationTask {
         let registered = loop {
             match self.register(None).await {
                 // It is safe to repeat the write after an unknown outcome.
-                Err(error) if error.outcome == Outcome::Unknown && Instant::now() < deadline => {
+                Err(error)
+                    if error.outcome == Outcome::Unknown
+                        && is_transient(&error)
+                        && Instant::now() < deadline =>
+                {
                     failures += 1;
                     sleep(ATTEMPTS.after(failures)).await;
                 }

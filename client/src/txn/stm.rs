@@ -234,7 +234,13 @@ impl Stm {
             return Ok(Commit::Done);
         }
         let when = run.conflicts(self.isolation);
-        let ranges: Vec<KeyRange> = run.reads.into_iter().map(|read| read.keys).collect();
+        // Keys are read again after a conflict, which needs a condition.
+        let reads = if when.is_empty() {
+            Vec::new()
+        } else {
+            run.reads
+        };
+        let ranges: Vec<KeyRange> = reads.into_iter().map(|read| read.keys).collect();
         let then = run.writes.into_iter().map(|(key, write)| match write {
             Some(put) => Op::Put(put),
             None => Op::Delete(Delete::new(KeyRange::key(key))),

@@ -85,6 +85,11 @@ async fn a_write_that_may_have_run_is_reported_and_never_repeated() {
             Kind::Internal,
             Code::Unknown,
         ),
+        (
+            Act::Fail(9, "etcdserver: too many learner members in cluster"),
+            Kind::FailedPrecondition,
+            Code::FailedPrecondition,
+        ),
         (Act::Fail(13, "a panic"), Kind::Internal, Code::Internal),
     ] {
         let (answer, fake) = put_meets(act.clone()).await;
@@ -175,7 +180,8 @@ async fn a_promotion_that_a_follower_may_have_repeated_has_an_unknown_outcome() 
             "etcdserver: can only promote a learner member",
             Outcome::Unknown,
         ),
-        (9, behind, Outcome::NotApplied),
+        (9, behind, Outcome::Unknown),
+        (7, "etcdserver: permission denied", Outcome::NotApplied),
     ] {
         let fake = Fake::start([Act::Refuse(code, text)]).await;
         let client = Client::lazy(fake.options()).expect("the URL is valid");
