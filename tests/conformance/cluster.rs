@@ -110,7 +110,10 @@ async fn a_learner_that_never_starts_can_be_added_updated_and_removed() {
         let list = || MemberListRequest { linearizable: true };
         s.call(add(&[ELSEWHERE], true)).await.ok();
         s.call(list()).await.ok();
-        s.call(add(&[ELSEWHERE], true)).await.ok();
+        // An id is a hash of the URLs and the current second, so the error for equal URLs would depend on the clock.
+        s.call(add(&[ELSEWHERE, "http://127.0.0.1:2"], true))
+            .await
+            .ok();
         s.call(add(&["http://127.0.0.1:2", ELSEWHERE], false))
             .await
             .ok();

@@ -5,11 +5,13 @@ use std::fmt::Debug;
 use std::future::Future;
 use std::time::Duration;
 
+use keystead_proto::etcdserverpb::StatusRequest;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::server::{Kind, Server};
 use crate::unary::Unary;
+use crate::waiting::eventually;
 use crate::watch::WatchStream;
 
 /// The time limit of each step of a script.
@@ -143,8 +145,18 @@ pub async fn on_both_with(arguments: &[&str], script: impl AsyncFn(&mut Session)
     };
     let keystead = Server::start(Kind::Keystead, arguments, &[]).await;
     let keystead = keystead.expect("only etcd may be missing");
+    wait_for_storage_version(&etcd).await;
     let (expected, actual) = tokio::join!(transcript(etcd, &script), transcript(keystead, &script));
     compare_transcripts(&expected, &actual);
+}
+
+/// A new etcd 3.6 reports the storage version 3.5 until its version monitor has run.
+async fn wait_for_storage_version(etcd: &Server) {
+    eventually("etcd's storage version", async || {
+        let status = StatusRequest {}.send_as(etcd.channel(), None).await.ok()?;
+        (status.storage_version != "3.5.0").then_some(())
+    })
+    .await;
 }
 
 async fn transcript(server: Server, script: &impl AsyncFn(&mut Session)) -> Vec<String> {

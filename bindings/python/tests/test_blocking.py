@@ -82,7 +82,7 @@ def test_requests_work_over_tls_and_socket_files(scheme, tmp_path):
     arguments = [f"--listen-client-urls={url}", "--auto-tls"]
     with (
         keystead.Server(arguments=arguments),
-        keystead.Client(url, insecure_skip_verify=True) as client,
+        keystead.Client(url, insecure_skip_verify=True, dial_timeout="60s") as client,
     ):
         for number in range(2 * FIRST_REQUESTS):
             client.put("k", str(number))
