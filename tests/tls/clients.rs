@@ -59,7 +59,12 @@ async fn client_certificates_are_checked_by_the_rules_of_etcd() {
             if let Some(Issued { certificate, key }) = issued {
                 certificates.extend(["--cert", certificate, "--key", key]);
             }
-            let answer = etcdctl(&server, &certificates, &["put", "a", "b"]).await;
+            let mut put = vec!["put", "a", "b"];
+            if !expected {
+                // etcdctl repeats a refused handshake until its time limit.
+                put.extend(["--command-timeout=1s", "--dial-timeout=1s"]);
+            }
+            let answer = etcdctl(&server, &certificates, &put).await;
             assert_eq!(answer.is_some(), *expected, "{kind:?}: {name}");
         });
         join_all(attempts).await;

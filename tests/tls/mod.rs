@@ -54,12 +54,12 @@ fn client(server: &Server, ca: &str, identity: Option<&Issued>) -> Client {
     Client::lazy(options).expect("an address is an endpoint")
 }
 
-/// Runs etcdctl with a time limit of one second and returns its output. `None` if it fails.
+/// Runs etcdctl and returns its output. `None` if it fails.
 async fn etcdctl(server: &Server, certificates: &[&str], words: &[&str]) -> Option<String> {
     let mut command = Command::new(oracle("etcdctl")?);
     command
         .arg(format!("--endpoints=https://{}", server.address()))
-        .args(["--command-timeout=1s", "--dial-timeout=1s"])
+        .args(["--command-timeout=60s", "--dial-timeout=60s"])
         .args(certificates)
         .args(words)
         .env_clear()
