@@ -155,8 +155,8 @@ async fn keep_alive(s: &mut Session, ids: &[i64]) {
 #[tokio::test]
 async fn an_expired_lease_deletes_its_keys_and_never_before_its_ttl() {
     on_both(async |s| {
-        s.call(grant(40, 2)).await.ok();
-        let granted = Instant::now();
+        let requested = Instant::now();
+        s.call(grant(40, 6)).await.ok();
         let mut stream = s.watch();
         stream.create(s, watch("k", "l", 0));
         stream.next(s).await;
@@ -173,9 +173,9 @@ async fn an_expired_lease_deletes_its_keys_and_never_before_its_ttl() {
         .await
         .ok();
         stream.events(s, 4).await;
-        let age = granted.elapsed();
+        let age = requested.elapsed();
         // A busy machine expires it late.
-        let in_time = age >= Duration::from_millis(1990) && age < Duration::from_secs(30);
+        let in_time = age >= Duration::from_millis(5990) && age < Duration::from_secs(30);
         s.note(format!("expired in time: {in_time}"));
         assert!(in_time, "the lease lived {age:?}");
         s.call(ttl(40)).await.ok();

@@ -83,7 +83,7 @@ async fn a_token_ends_when_its_user_is_deleted_or_the_password_changes() {
 
 #[tokio::test]
 async fn an_unused_simple_token_expires() {
-    let short = ["--bcrypt-cost", "4", "--auth-token-ttl", "1"];
+    let short = ["--bcrypt-cost", "4", "--auth-token-ttl", "5"];
     on_both_with(&short, async |s| {
         enable(s).await;
         log_in(s, "root", "rootpw").await;
@@ -91,7 +91,7 @@ async fn an_unused_simple_token_expires() {
         loop {
             // Waits longer than the TTL before each use, because a use renews the token. etcd removes expired tokens
             // once a second.
-            tokio::time::sleep(Duration::from_millis(2100)).await;
+            tokio::time::sleep(Duration::from_millis(6100)).await;
             let read = get("a/1").send_as(s.channel(), s.token()).await;
             if let Err(status) = read {
                 s.refusal("later", &status);

@@ -15,7 +15,7 @@ use super::{
     ANSWER_LIMIT, PROGRAMS, eventually, get, leader_among, on_each, put, put_eventually, within,
 };
 
-pub(super) const TTL_SECS: i64 = 3;
+pub(super) const TTL_SECS: i64 = 8;
 /// The number of reads that wait in the sockets of the paused leader.
 const PENDING_READS: usize = 8;
 

@@ -36,7 +36,7 @@ async fn a_new_leader_restarts_the_ttl_of_every_lease() {
         // Wait until a part of the TTL has passed on the old leader.
         let left = eventually("the lease to age", async || {
             let ttl = time_to_live(cluster.channel(old), lease).await.ok()?;
-            (ttl < TTL_SECS).then_some(ttl)
+            (ttl <= TTL_SECS / 2).then_some(ttl)
         })
         .await;
         cluster.member(old).kill();
@@ -45,7 +45,7 @@ async fn a_new_leader_restarts_the_ttl_of_every_lease() {
             time_to_live(cluster.channel(new), lease).await.ok()
         })
         .await;
-        assert!(ttl >= left, "{ttl} s remain, but {left} s remained before");
+        assert!(ttl > left, "{ttl} s remain, but {left} s remained before");
         // The TTL restarts only once, so the lease expires.
         eventually("the lease to expire", async || {
             let left = get(cluster.channel(new), "left", false).await.ok()?;

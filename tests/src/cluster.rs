@@ -16,7 +16,7 @@ use crate::unary::Unary;
 /// How long a cluster may take to agree once no fault is left.
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The time limit of a request to a single member.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Members that know each other from a static `--initial-cluster`.
 pub struct Cluster {

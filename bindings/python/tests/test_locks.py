@@ -49,7 +49,7 @@ def test_a_session_keeps_what_is_attached_to_it(face, client):
 
 
 def test_a_session_that_somebody_revokes_is_told(face, client, other):
-    with pytest.raises(keystead.SessionLost), face.entered(client.session(3)) as session:
+    with pytest.raises(keystead.SessionLost), face.entered(client.session(6)) as session:
         other.revoke(session.lease)
         assert face.do(session.lost(timeout=60)) in ("revoked", "expired", "forgotten")
 
@@ -142,12 +142,12 @@ def test_an_exception_of_the_body_takes_precedence_over_a_failed_release(face, c
 async def test_a_body_is_cancelled_when_its_lock_is_lost(member, prefix, other):
     async with keystead.AsyncClient(member.url, namespace=prefix) as client:
         with pytest.raises(keystead.LockLost):
-            async with client.lock("x", ttl=3) as guard:
+            async with client.lock("x", ttl=6) as guard:
                 other.revoke(guard.lease)
                 await asyncio.sleep(60)
         assert asyncio.current_task().cancelling() == 0
         with pytest.raises(keystead.SessionLost):
-            async with client.session(3) as session:
+            async with client.session(6) as session:
                 other.revoke(session.lease)
                 await asyncio.sleep(60)
         # If the body itself releases the lock, it is not cancelled.
@@ -229,7 +229,7 @@ def test_a_holder_that_is_frozen_is_told_before_it_writes(member, prefix, other)
     program = """
 import sys, time, keystead
 client = keystead.Client(sys.argv[1], namespace=sys.argv[2])
-guard = client.lock("x", ttl=1).lock()
+guard = client.lock("x", ttl=5).lock()
 print("held", guard.fencing_token, flush=True)
 sys.stdin.readline()
 print(guard.held, guard.state.loss, flush=True)
@@ -300,7 +300,7 @@ def test_a_leadership_is_guarded_like_a_lock(face, client, other):
 
 def test_a_candidate_whose_lease_ends_never_leads(face, client, other):
     with other.lock("x"):
-        session = face.do(client.session(3))
+        session = face.do(client.session(6))
         lock = client.lock("x", session=session, timeout=60)
         if face.name == "sync":
             failures = []

@@ -36,7 +36,7 @@ def test_a_service_is_found_while_it_is_registered(face, client):
 
 
 def test_a_registration_comes_back_when_its_session_was_lost(face, client, other):
-    registration = face.do(client.register("svc", "10.0.0.1:80", ttl=3))
+    registration = face.do(client.register("svc", "10.0.0.1:80", ttl=6))
     lease = other.get("svc/10.0.0.1:80").lease
     state = registration.state
     other.revoke(lease)

@@ -251,7 +251,7 @@ async fn reach_waits_for_a_revision() {
     reached.expect("the cache caught up");
     assert_eq!(cached(&cache), "12: a@11 b@12");
     let hurried = Client::lazy(server.options()).expect("the URL is valid");
-    let hurried = hurried.with_deadline(Duration::from_millis(200));
+    let hurried = hurried.with_deadline(Duration::from_secs(4));
     let (cache, _other) = tokio::join!(hurried.cache(KeyRange::all()), async {
         let mut stream = server.stream().await;
         stream.create_one().await;

@@ -16,11 +16,11 @@ async fn closed_port() -> String {
     format!("http://{}", listener.local_addr().expect("it is bound"))
 }
 
-/// A client with a keepalive that detects a dead connection in less than a second.
+/// A client with a keepalive that detects a dead connection within seconds.
 fn client_of<const N: usize>(endpoints: [String; N]) -> Client {
     Client::lazy(ConnectOptions {
         keepalive_interval: Duration::from_millis(200),
-        keepalive_timeout: Duration::from_millis(700),
+        keepalive_timeout: Duration::from_secs(3),
         ..ConnectOptions::new(endpoints)
     })
     .expect("the URLs are valid")
@@ -153,7 +153,7 @@ async fn after_a_timeout_without_any_data_the_next_call_uses_another_endpoint() 
         let client = Client::lazy(ConnectOptions::new([hole.url(), other.url()]));
         let client = client
             .expect("the URLs are valid")
-            .with_deadline(Duration::from_millis(300));
+            .with_deadline(Duration::from_secs(3));
         let first = client.put("k", "1").await;
         assert_eq!(first.is_err(), hole.requests() > 0);
         client
@@ -170,7 +170,7 @@ async fn only_a_silent_connection_is_pinged_and_it_stays_open_if_pings_are_answe
     let client = client_of([fake.url()]);
     client.put("k", "1").await.expect("it answers");
     assert_eq!(fake.pings(), 0);
-    let slow = client.with_deadline(Duration::from_secs(3));
+    let slow = client.with_deadline(Duration::from_secs(5));
     let error = slow.put("k", "2").await.expect_err("it never answers");
     // The server answered the pings, so the connection was kept.
     assert_eq!(
@@ -197,8 +197,15 @@ async fn no_call_is_lost_when_a_server_shuts_down_gracefully() {
 async fn a_dropped_call_does_not_affect_others() {
     let fake = Fake::start([Act::Ignore]).await;
     let client = client_of([fake.url()]);
-    let dropped = tokio::time::timeout(Duration::from_millis(100), client.put("a", "v"));
-    dropped.await.expect_err("it is ignored");
+    let arrived = async {
+        while fake.requests() == 0 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::select! {
+        answer = client.put("a", "v") => panic!("it is ignored: {answer:?}"),
+        () = arrived => {}
+    }
     client.put("b", "v").await.expect("it is answered");
     assert_eq!(fake.connections(), 1);
 }

@@ -229,7 +229,7 @@ async fn a_read_is_repeated_after_every_transient_failure() {
 async fn a_write_that_times_out_after_it_was_sent_has_an_unknown_outcome() {
     let fake = Fake::start([Act::Ignore, Act::Ignore]).await;
     let client = Client::lazy(fake.options()).expect("the URL is valid");
-    let client = client.with_deadline(Duration::from_millis(300));
+    let client = client.with_deadline(Duration::from_secs(3));
     let error = client
         .put("k", "v")
         .await

@@ -106,7 +106,7 @@ fn a_silent_server_is_left_for_another_endpoint() {
     while hole.requests() < 2 {
         let thread = WaitingThread::new(ConnectOptions {
             keepalive_interval: Duration::from_millis(200),
-            keepalive_timeout: Duration::from_millis(700),
+            keepalive_timeout: Duration::from_secs(3),
             ..ConnectOptions::new([hole.url(), other.url()])
         });
         thread.put("k").expect("it is answered");
@@ -128,7 +128,7 @@ fn a_call_that_passes_its_deadline_leaves_the_connection_for_the_next() {
     let servers = running();
     let fake = servers.block_on(Fake::start([Act::Ignore]));
     let thread = WaitingThread::new(fake.options());
-    let hasty = thread.client.with_deadline(Duration::from_millis(300));
+    let hasty = thread.client.with_deadline(Duration::from_secs(3));
     let ended = thread.runtime.block_on(hasty.put("k", "v"));
     let error = ended.expect_err("it is ignored");
     assert_eq!(

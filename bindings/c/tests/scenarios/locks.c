@@ -50,7 +50,7 @@ void a_session_keeps_what_is_attached_to_it(void) {
 }
 
 void a_session_that_somebody_revokes_is_told(void) {
-    ks_session *session = ok(ks_session_open(client, 3000));
+    ks_session *session = ok(ks_session_open(client, 6000));
     ok(ks_lease_revoke(other, ks_session_lease(session)));
     int64_t loss = number(ok(ks_session_lost(session)));
     check(loss == KS_LOSS_REVOKED || loss == KS_LOSS_EXPIRED || loss == KS_LOSS_FORGOTTEN);
@@ -212,7 +212,7 @@ void a_leadership_is_guarded_like_a_lock(void) {
 
 void a_candidate_whose_lease_ends_never_leads(void) {
     ok(ks_lock(other, t("x"), NULL));
-    ks_session *session = ok(ks_session_open(client, 3000));
+    ks_session *session = ok(ks_session_open(client, 6000));
     struct heard heard = {0};
     check(ks_start(ks_lock(client, t("x"), OPTIONS(ks_lock_options, .session = session)), hear, &heard, &error));
     while (keys_below("x/") < 2) {

@@ -58,7 +58,7 @@ SCENARIO(a_session_keeps_what_is_attached_to_it) {
 }
 
 SCENARIO(a_session_that_somebody_revokes_is_told) {
-    const Session session = client.session(3s);
+    const Session session = client.session(6s);
     other.revoke(session.lease());
     const Loss loss = session.lost();
     expect(loss == Loss::Revoked || loss == Loss::Expired || loss == Loss::Forgotten);
@@ -219,7 +219,7 @@ SCENARIO(a_leadership_is_guarded_like_a_lock) {
 
 SCENARIO(a_candidate_whose_lease_ends_never_leads) {
     const Lock theirs = other.lock("x");
-    const Session session = client.session(3s);
+    const Session session = client.session(6s);
     LockOptions options;
     options.session = &session;
     std::future<Lock> waiting = client.async().lock("x", options).future();

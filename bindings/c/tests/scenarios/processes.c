@@ -62,7 +62,7 @@ void a_holder_that_is_frozen_is_told_before_it_writes(void) {
     pid_t child = fork();
     if (child == 0) {
         ks_client *here = connect_below(endpoints->texts[0], prefix);
-        ks_guard *guard = ok(ks_lock(here, t("x"), OPTIONS(ks_lock_options, .ttl_ms = 1000)));
+        ks_guard *guard = ok(ks_lock(here, t("x"), OPTIONS(ks_lock_options, .ttl_ms = 5000)));
         check(write(held[1], &byte, 1) == 1 && read(go_on[0], &byte, 1) == 1);
         check(ks_guard_state(guard) == KS_STATE_LOST && ks_guard_loss(guard) != KS_LOSS_NONE);
         fails(KS_ERROR_KIND_LOCK_LOST, ks_guard_put(guard, t("data"), t("stale"), NULL));

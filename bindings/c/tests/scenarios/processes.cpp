@@ -100,7 +100,7 @@ SCENARIO(a_holder_that_is_frozen_is_told_before_it_writes) {
     const Child holder([&] {
         const Client here = connect_again();
         LockOptions options;
-        options.ttl = 1s;
+        options.ttl = 5s;
         const Lock lock = here.lock("x", options);
         held.open();
         go_on.wait();

@@ -51,7 +51,7 @@ void a_service_is_found_while_it_is_registered(void) {
 }
 
 void a_registration_comes_back_when_its_session_was_lost(void) {
-    ks_registration *registration = ok(ks_register(client, t("svc"), "10.0.0.1:80", NULL, 3000));
+    ks_registration *registration = ok(ks_register(client, t("svc"), "10.0.0.1:80", NULL, 6000));
     int64_t lease = ((ks_kv *)ok(ks_get(other, t("svc/10.0.0.1:80"))))->lease;
     ks_registration_status *status = keep(ks_registration_look(registration, &error));
     ok(ks_lease_revoke(other, lease));

@@ -45,7 +45,7 @@ SCENARIO(a_service_is_found_while_it_is_registered) {
 }
 
 SCENARIO(a_registration_comes_back_when_its_session_was_lost) {
-    const Registration registration = client.register_endpoint("svc", {"10.0.0.1:80"}, 3s);
+    const Registration registration = client.register_endpoint("svc", {"10.0.0.1:80"}, 6s);
     const std::int64_t lease = other.get("svc/10.0.0.1:80")->lease;
     RegistrationStatus status = registration.status();
     other.revoke(lease);

@@ -51,7 +51,7 @@ class LockTest(kind: Kind) : Scenarios(kind) {
 
     @Test
     fun a_session_that_somebody_revokes_is_told() = scenario {
-        val session = client.session(3.seconds).closing()
+        val session = client.session(6.seconds).closing()
         other.revoke(session.lease)
         assertEquals(SessionState.Lost(session.lost()), session.state.first { it is SessionState.Lost })
     }
@@ -172,7 +172,7 @@ class LockTest(kind: Kind) : Scenarios(kind) {
     @Test
     fun a_body_is_cancelled_when_its_lock_is_lost() = scenario {
         failure(ErrorKind.LOCK_LOST) {
-            client.lock("x", ttl = 3.seconds).withLock { guard ->
+            client.lock("x", ttl = 6.seconds).withLock { guard ->
                 other.revoke(guard.lease)
                 awaitCancellation()
             }
@@ -231,7 +231,7 @@ class LockTest(kind: Kind) : Scenarios(kind) {
     @Test
     fun a_candidate_whose_lease_ends_never_leads() = scenario {
         other.lock("x").withLock {
-            val session = client.session(3.seconds).closing()
+            val session = client.session(6.seconds).closing()
             val waiting = launch {
                 val lost = runCatching { client.lock("x", session).lock() }.exceptionOrNull() as KeysteadException
                 assertTrue(lost.kind in listOf(ErrorKind.LEASE_NOT_FOUND, ErrorKind.LOCK_LOST), "$lost")

@@ -65,7 +65,7 @@ object Programs {
     }
 
     private suspend fun hold(client: Client) {
-        val guard = client.lock("x", ttl = 1.seconds).lock()
+        val guard = client.lock("x", ttl = 5.seconds).lock()
         println("held")
         readln()
         println("held: ${guard.held}")

@@ -35,7 +35,7 @@ class ServicesTest(kind: Kind) : Scenarios(kind) {
 
     @Test
     fun a_registration_comes_back_when_its_session_was_lost() = scenario {
-        val registration = client.register("svc", Endpoint("10.0.0.1:80"), ttl = 3.seconds)
+        val registration = client.register("svc", Endpoint("10.0.0.1:80"), ttl = 6.seconds)
         other.revoke(other.get("svc/10.0.0.1:80")!!.lease!!)
         registration.state.first { it is RegistrationState.Registered && it.after != null }
         assertTrue(other.get("svc/10.0.0.1:80") != null)
