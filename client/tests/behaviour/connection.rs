@@ -9,6 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use crate::fake::{Act, Fake};
+use crate::member::eventually;
 
 /// The URL of a port on which nothing listens.
 async fn closed_port() -> String {
@@ -197,11 +198,7 @@ async fn no_call_is_lost_when_a_server_shuts_down_gracefully() {
 async fn a_dropped_call_does_not_affect_others() {
     let fake = Fake::start([Act::Ignore]).await;
     let client = client_of([fake.url()]);
-    let arrived = async {
-        while fake.requests() == 0 {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
+    let arrived = eventually("the request", async || (fake.requests() > 0).then_some(()));
     tokio::select! {
         answer = client.put("a", "v") => panic!("it is ignored: {answer:?}"),
         () = arrived => {}
