@@ -63,7 +63,7 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::FailedPrecondition, "not capable",                      row(Kind::Unimplemented, NotApplied)),
     (Code::FailedPrecondition, "user name not found",              row(Kind::NotFound, NotApplied)),
     (Code::FailedPrecondition, "role name not found",              row(Kind::NotFound, NotApplied)),
-    // Each member of etcd 3.6 applies the addition with its own `--max-learners`.
+    // In etcd 3.6, members with a higher `--max-learners` than the answering one still add the learner.
     (Code::FailedPrecondition, "too many learner members",         row(Kind::FailedPrecondition, Unknown)),
     (Code::FailedPrecondition, "",                                 row(Kind::FailedPrecondition, NotApplied)),
     (Code::AlreadyExists,      "",                                 row(Kind::FailedPrecondition, NotApplied)),

@@ -49,7 +49,8 @@ fn inode(near: SocketAddrV4, far: SocketAddrV4) -> Option<u32> {
     );
     let kernel = kernel.expect("the kernel has sock_diag");
     rustix::io::write(&kernel, &request.concat()).ok()?;
-    // nlmsghdr and inet_diag_msg, which ends with the inode. An error has another type.
+    // The answer is an nlmsghdr and an inet_diag_msg, whose last field is the inode. If the socket does not exist,
+    // the header's type is NLMSG_ERROR.
     let mut answer = [0; 88];
     rustix::io::read(&kernel, &mut answer).ok()?;
     let inode = u32::from_ne_bytes(*answer.last_chunk()?);

@@ -26,7 +26,7 @@ impl<'a> Patience<'a> {
         }
     }
 
-    /// How long the thread may sleep before it checks its time limit and interrupts again.
+    /// How long the thread may sleep before it checks again whether it has timed out or was interrupted.
     pub(crate) fn tick(&self) -> Duration {
         self.limit.map_or(TICK, |(_, until)| {
             TICK.min(until.saturating_duration_since(Instant::now()))
