@@ -19,7 +19,6 @@ use h2::server::{Builder, Connection, SendResponse};
 use h2::{Ping, PingPong, Reason, RecvStream};
 use http::{Method, Request};
 use keystead_tls::{AcceptedSocket, Socket};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep, timeout};
@@ -30,6 +29,7 @@ use super::http_request::{HttpRequest, RequestBody};
 use super::loopback::Loopback;
 use super::ping_limit::{PingLimit, TOO_MANY_PINGS};
 use super::protocol::{Protocol, detect};
+use super::socket::ClientSocket;
 use super::write_buffer::{BufferedSocket, WriteBuffer, write_buffered};
 use super::{ConnectionLimits, Handler, Traffic, http1, http2};
 use crate::config::Keepalive;
@@ -75,21 +75,15 @@ pub(super) async fn serve(
         common_name: None,
         encrypted: accepted.session.is_some(),
     };
-    match (accepted.session, accepted.socket) {
-        (None, Socket::Tcp(socket)) => {
-            let socket = TcpStream::from_std(socket)?;
-            detect_and_serve(socket, traffic, client, limits, handler, stopping).await;
-        }
-        (None, Socket::Unix(socket)) => {
-            let socket = UnixStream::from_std(socket)?;
-            detect_and_serve(socket, traffic, client, limits, handler, stopping).await;
-        }
+    let socket: ClientSocket = match (accepted.session, accepted.socket) {
+        (None, Socket::Tcp(socket)) => Box::new(TcpStream::from_std(socket)?),
+        (None, Socket::Unix(socket)) => Box::new(UnixStream::from_std(socket)?),
         (Some(session), socket) => {
             client.common_name.clone_from(&session.client().common_name);
-            let socket = session.attach(socket).await?;
-            detect_and_serve(socket, traffic, client, limits, handler, stopping).await;
+            Box::new(session.attach(socket).await?)
         }
-    }
+    };
+    detect_and_serve(socket, traffic, client, limits, handler, stopping).await;
     Ok(())
 }
 
@@ -105,7 +99,7 @@ pub struct Client {
 }
 
 async fn detect_and_serve(
-    socket: impl AsyncRead + AsyncWrite + Unpin,
+    socket: ClientSocket,
     traffic: Traffic,
     client: Client,
     limits: Rc<ConnectionLimits>,
@@ -147,7 +141,7 @@ async fn detect_and_serve(
 
 /// Serves an HTTP/2 connection until it ends.
 pub(super) async fn serve_http2(
-    socket: impl AsyncRead + AsyncWrite + Unpin,
+    socket: ClientSocket,
     client: Client,
     plain_http: Option<PlainHttp>,
     limits: Rc<ConnectionLimits>,
@@ -197,9 +191,9 @@ impl PlainHttp {
     }
 }
 
-struct Served<S, H> {
-    http: Connection<BufferedSocket<S>, Bytes>,
-    write_buffer: WriteBuffer<S>,
+struct Served<H> {
+    http: Connection<BufferedSocket, Bytes>,
+    write_buffer: WriteBuffer,
     limits: Rc<ConnectionLimits>,
     handler: Rc<H>,
     meter: Rc<ClientMeter>,
@@ -213,10 +207,10 @@ struct Served<S, H> {
     ping_limit: PingLimit,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Served<S, H> {
+impl<H: Handler> Served<H> {
     fn new(
-        mut http: Connection<BufferedSocket<S>, Bytes>,
-        write_buffer: WriteBuffer<S>,
+        mut http: Connection<BufferedSocket, Bytes>,
+        write_buffer: WriteBuffer,
         client: Client,
         limits: Rc<ConnectionLimits>,
         handler: Rc<H>,

@@ -11,13 +11,13 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::connection::Client;
 use super::http_request::{HttpRequest, RequestBody, ResponseBody};
 use super::loopback::Loopback;
+use super::socket::ClientSocket;
 use super::{ConnectionLimits, Handler, Traffic};
 
 /// How long a client may take to send a request's headers, and how long a connection may be idle
@@ -29,7 +29,7 @@ const HEADERS_BYTES: usize = 64 << 10;
 
 /// Serves a connection until it ends.
 pub(super) async fn serve(
-    socket: impl AsyncRead + AsyncWrite + Unpin,
+    socket: ClientSocket,
     traffic: Traffic,
     client: Client,
     limits: Rc<ConnectionLimits>,

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use http::{HeaderMap, Request};
 use keystead_state::Refusal;
-use tokio::io::DuplexStream;
 use tokio::sync::{OnceCell, watch};
 
 use super::connection::{Client, SMALL_FRAMES_BUDGET_BYTES, serve_http2};
 use super::grpc::{Closed, Incoming, Outgoing};
+use super::socket::ClientSocket;
 use super::{ConnectionLimits, Handler};
 use crate::error::{Code, GrpcStatus};
 use crate::task::spawn_local;
@@ -28,7 +28,7 @@ const WINDOW_BYTES: u32 = 1 << 20;
 /// The connection. The first call opens it, and dropping it closes it.
 pub struct Loopback {
     /// Starts a task that serves the other end of the pipe.
-    serve: Box<dyn Fn(DuplexStream)>,
+    serve: Box<dyn Fn(ClientSocket)>,
     requests: OnceCell<SendRequest<Bytes>>,
 }
 
@@ -76,7 +76,7 @@ impl Loopback {
 
     async fn open(&self) -> Result<SendRequest<Bytes>, h2::Error> {
         let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
-        (self.serve)(theirs);
+        (self.serve)(Box::new(theirs));
         let (requests, connection) = Builder::new()
             .initial_window_size(WINDOW_BYTES)
             .initial_connection_window_size(WINDOW_BYTES)

@@ -20,6 +20,7 @@ mod loopback;
 mod ping_limit;
 mod protocol;
 mod shard;
+mod socket;
 mod write_buffer;
 
 #[cfg(test)]

@@ -8,6 +8,8 @@ use std::task::{Context, Poll};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
+use super::socket::ClientSocket;
+
 /// The first bytes of every HTTP/2 client. No HTTP/1.1 method begins with them.
 const HTTP2_PREFACE: &[u8] = b"PRI ";
 /// The size of the first read. It fits the first frames of a usual HTTP/2 client, or a small
@@ -22,19 +24,16 @@ pub(super) enum Protocol {
 }
 
 /// A socket from which the first bytes have already been read. Readers get them again.
-pub(super) struct Replayed<S> {
+struct Replayed {
     first: BytesMut,
-    stream: S,
+    stream: ClientSocket,
 }
 
-/// Reads until the protocol is known.
+/// Reads until the protocol is known. The returned socket begins with the bytes that were read.
 ///
 /// # Errors
 /// The client closed the connection too early, or a read failed.
-pub(super) async fn detect<S>(mut stream: S) -> io::Result<(Protocol, Replayed<S>)>
-where
-    S: AsyncRead + Unpin,
-{
+pub(super) async fn detect(mut stream: ClientSocket) -> io::Result<(Protocol, ClientSocket)> {
     let mut first = BytesMut::with_capacity(FIRST_READ_BYTES);
     loop {
         if stream.read_buf(&mut first).await? == 0 {
@@ -47,11 +46,11 @@ where
         } else {
             Protocol::Http1
         };
-        return Ok((protocol, Replayed { first, stream }));
+        return Ok((protocol, Box::new(Replayed { first, stream })));
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Replayed<S> {
+impl AsyncRead for Replayed {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -71,7 +70,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Replayed<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Replayed<S> {
+impl AsyncWrite for Replayed {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -107,7 +106,7 @@ mod tests {
             drop(client);
         };
         let read = async {
-            let (protocol, mut socket) = detect(server).await?;
+            let (protocol, mut socket) = detect(Box::new(server)).await?;
             let mut all = Vec::new();
             socket.read_to_end(&mut all).await?;
             Ok((protocol, all))

@@ -14,6 +14,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::ping_limit::PingCounter;
+use super::socket::ClientSocket;
 
 /// The most bytes that are held back, enough for the largest usual frames. If a round writes more,
 /// its answers are sent in several writes. This also limits what a client costs that does not read.
@@ -22,13 +23,13 @@ const HELD_BYTES: usize = 64 << 10;
 const KEPT_BYTES: usize = 4 << 10;
 
 /// The socket as h2 sees it.
-pub(super) struct BufferedSocket<S>(Rc<RefCell<Socket<S>>>);
+pub(super) struct BufferedSocket(Rc<RefCell<Socket>>);
 
 /// Holds back the socket's writes and releases them.
-pub(super) struct WriteBuffer<S>(Rc<RefCell<Socket<S>>>);
+pub(super) struct WriteBuffer(Rc<RefCell<Socket>>);
 
-struct Socket<S> {
-    stream: S,
+struct Socket {
+    stream: ClientSocket,
     /// The bytes that h2 has written. The first `sent` of them have been written to the stream.
     held: Vec<u8>,
     sent: usize,
@@ -39,7 +40,7 @@ struct Socket<S> {
 }
 
 /// Wraps a socket. Nothing is held back at first.
-pub(super) fn write_buffered<S>(stream: S) -> (BufferedSocket<S>, WriteBuffer<S>) {
+pub(super) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, WriteBuffer) {
     let socket = Rc::new(RefCell::new(Socket {
         stream,
         held: Vec::new(),
@@ -51,7 +52,7 @@ pub(super) fn write_buffered<S>(stream: S) -> (BufferedSocket<S>, WriteBuffer<S>
     (BufferedSocket(socket.clone()), WriteBuffer(socket))
 }
 
-impl<S: AsyncWrite + Unpin> WriteBuffer<S> {
+impl WriteBuffer {
     /// Holds back all writes until [`WriteBuffer::poll_release`]. Until then, a flush does nothing.
     pub(super) fn hold(&self) {
         self.0.borrow_mut().holding = true;
@@ -76,7 +77,7 @@ impl<S: AsyncWrite + Unpin> WriteBuffer<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> Socket<S> {
+impl Socket {
     /// Adds the reason to the GOAWAY frame that h2 has written last. h2 cannot send a reason
     /// itself.
     fn explain(&mut self) {
@@ -109,7 +110,7 @@ impl<S: AsyncWrite + Unpin> Socket<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for BufferedSocket<S> {
+impl AsyncRead for BufferedSocket {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -123,7 +124,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for BufferedSocket<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for BufferedSocket<S> {
+impl AsyncWrite for BufferedSocket {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -161,11 +162,11 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpStream};
 
-    async fn pair() -> (BufferedSocket<TcpStream>, WriteBuffer<TcpStream>, TcpStream) {
+    async fn pair() -> (BufferedSocket, WriteBuffer, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let (socket, write_buffer) = write_buffered(accepted.expect("a connection").0);
+        let (socket, write_buffer) = write_buffered(Box::new(accepted.expect("a connection").0));
         (socket, write_buffer, client.expect("a connection"))
     }
 
