@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use keystead_bootstrap::{Discovery, Registry, RegistryEndpoint, SrvRecords};
 use keystead_tls as tls;
+pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
 use crate::self_signed::SelfSigned;
@@ -128,69 +130,6 @@ pub struct Config {
     pub bcrypt_cost: u32,
     /// Sizes and intervals of the storage, for tuning and for tests with small limits.
     pub storage: Storage,
-}
-
-/// OpenTelemetry traces, as in etcd's `--distributed-tracing-*`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Traces {
-    /// The host and port of the collector, which takes OTLP over gRPC without TLS.
-    pub collector: String,
-    /// The resource attribute `service.name`.
-    pub service_name: String,
-    /// The resource attribute `service.instance.id`.
-    pub instance_id: Option<String>,
-    /// How many of a million calls are traced. Calls of traced clients are always traced.
-    pub samples_per_million: u32,
-}
-
-/// Where a new member finds the initial members of its cluster.
-#[derive(Clone, Debug)]
-pub enum Discovery {
-    /// In DNS, as with etcd's `--discovery-srv`.
-    Srv(SrvRecords),
-    /// In another etcd or Keystead, as with etcd's `--discovery-endpoints`. The cluster token is
-    /// then the discovery token.
-    Registry(Box<Registry>),
-}
-
-/// Another cluster, in whose keys the initial members register.
-#[derive(Clone, Debug)]
-pub struct Registry {
-    /// Its endpoints, which are tried in turn.
-    pub endpoints: Vec<RegistryEndpoint>,
-    /// The name and password for its users.
-    pub user: Option<(String, String)>,
-    /// The certificates for encrypted endpoints.
-    pub tls: tls::ConnectorSettings,
-    /// How long a connection may take.
-    pub dial_timeout: Duration,
-    /// How long a request may take, once connected.
-    pub request_timeout: Duration,
-    /// The time between two pings on a connection in use.
-    pub keepalive_interval: Duration,
-    /// How long the answer to a ping may take.
-    pub keepalive_timeout: Duration,
-}
-
-/// An endpoint of a [`Registry`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RegistryEndpoint {
-    /// `host:port`.
-    pub address: String,
-    /// Whether connections use TLS.
-    pub encrypted: bool,
-}
-
-/// DNS SRV records that list the initial members.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SrvRecords {
-    /// The domain of the records.
-    pub domain: String,
-    /// Distinguishes several clusters in one domain. It is appended to the service name after a
-    /// dash, and may be empty.
-    pub service_name: String,
-    /// The DNS servers to ask. If empty, those of this machine.
-    pub nameservers: Vec<SocketAddr>,
 }
 
 /// An address to listen on.
@@ -315,6 +254,18 @@ impl Config {
         let ticks = self.election_timeout.as_millis() / heartbeat;
         let millis = (3 * ticks).div_ceil(2) * heartbeat;
         i64::try_from(millis.div_ceil(1000)).unwrap_or(i64::MAX)
+    }
+
+    /// The part that determines the cluster of a new data directory.
+    pub(crate) fn bootstrap(&self) -> keystead_bootstrap::Config {
+        keystead_bootstrap::Config {
+            name: self.name.clone(),
+            advertise_peer_urls: self.advertise_peer_urls.clone(),
+            initial_cluster: self.initial_cluster.clone(),
+            discovery: self.discovery.clone(),
+            joins: self.joins,
+            cluster_token: self.cluster_token.clone(),
+        }
     }
 }
 

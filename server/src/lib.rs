@@ -1,7 +1,7 @@
 //! A Keystead member: its services, its network layer and the tasks around the replicated state.
 //!
 //! [`Node`] starts and stops a member; the command line and the Python package embed it. Storage,
-//! the replicated state and consensus are crates of their own below this one.
+//! the replicated state, consensus, bootstrap and traces are crates of their own below this one.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[cfg(feature = "failpoints")]
@@ -16,15 +16,12 @@ macro_rules! failpoint {
 
 mod apply_observer;
 pub mod auth;
-mod bootstrap;
 mod compactor;
 pub mod config;
 mod corruption;
-mod discovery;
 pub mod error;
 mod header;
 mod http;
-mod identity;
 mod leader_request;
 pub mod lease;
 mod low_priority;
@@ -35,7 +32,6 @@ pub mod metrics;
 pub mod net;
 mod node;
 mod open_files;
-mod peer_urls;
 mod proposals;
 mod self_signed;
 mod service;
@@ -43,12 +39,10 @@ pub mod snapshot;
 mod task;
 #[cfg(test)]
 mod testing;
-mod traces;
 pub mod watch;
 
-pub use bootstrap::BootstrapError;
 pub use config::{Config, REPORTED_VERSION};
-pub use discovery::{DiscoveryError, RegistryError};
+pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError};
 /// Makes any panic end the process. See [`keystead_raft::abort_on_panic`].
 pub use keystead_raft::abort_on_panic;
 /// Certificates and the rules for them.

@@ -13,6 +13,7 @@ use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, ResponseHeader};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
 use keystead_state::{Outcome, Reader, Refusal};
+use keystead_traces::Traces;
 use prost::Message;
 use tokio::sync::watch;
 
@@ -21,7 +22,6 @@ use crate::config::Config;
 use crate::header::Headers;
 use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
-use crate::traces::Traces;
 
 /// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this
 /// one does.

@@ -8,18 +8,18 @@ use std::sync::atomic::AtomicBool;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use keystead_raft::{self as raft, Consensus, DataDir, PeerTls, Roster};
+use keystead_bootstrap::{Bootstrap, BootstrapError, DiscoveryError, identify};
+use keystead_raft::{self as raft, Consensus, DataDir, PeerTls};
 use keystead_state::{Limits, Refusal};
 use keystead_tls::{Acceptor, Connector, Handshakes};
+use keystead_traces::Export;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 
 use crate::apply_observer::ApplyObserver;
 use crate::auth::{Passwords, Tokens};
-use crate::bootstrap::{self, Bootstrap, BootstrapError};
 use crate::config::{Config, Encryption, Listen, ListenAddress};
-use crate::discovery::DiscoveryError;
 use crate::header::Headers;
 use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations};
 use crate::member::Member;
@@ -27,17 +27,11 @@ use crate::member_changes::{self, QueuedChange};
 use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
 use crate::service::Services;
-use crate::traces::Export;
 use crate::watch::{HubQueue, Publisher};
 use crate::{compactor, corruption, member_attributes, open_files};
 
 /// How long open calls may continue after the member was asked to stop.
 const DRAIN: Duration = Duration::from_secs(2);
-/// How long a joining member waits for the member list of the running members, as in etcd.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a member of a new cluster waits for other members to answer, as in etcd. Usually none
-/// runs yet, which shows at once unless an address is unreachable.
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// By how much the first segment of a log is smaller than the largest, so that a new member needs little disk space.
 const FIRST_SEGMENT_PART: u64 = 64;
 /// How often to remove expired tokens.
@@ -149,7 +143,8 @@ impl Node {
             (http, Traffic::Http),
             (metrics, Traffic::Metrics),
         ];
-        let bootstrap = identify(&config, peer_tls.as_ref(), &interrupted)?;
+        let stored = DataDir::identity(&config.data_dir)?;
+        let bootstrap = identify(&config.bootstrap(), stored, peer_tls.as_ref(), &interrupted)?;
         let identity = bootstrap.identity;
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
         let lessor = Arc::new(Lessor::new(
@@ -259,60 +254,6 @@ fn listen(config: &Config, addresses: &[Listen], flag: &'static str) -> Result<B
         flag,
         error,
     })
-}
-
-/// Determines the cluster and the ids of this member: from its data directory, or from the
-/// configuration if that is new.
-fn identify(
-    config: &Config,
-    tls: Option<&PeerTls>,
-    interrupted: &watch::Receiver<bool>,
-) -> Result<Bootstrap, StartError> {
-    match DataDir::identity(&config.data_dir)? {
-        // If the first start was interrupted before the log had any entry, the member list comes
-        // from the configuration again. With discovery it does not: members are discovered only
-        // once, because each start would wait for DNS or the other cluster if it is gone.
-        Some(identity) => Ok(Some(config)
-            .filter(|config| config.discovery.is_none())
-            .and_then(|config| bootstrap::plan(config, interrupted).ok())
-            .filter(|bootstrap| bootstrap.identity == identity && !config.joins)
-            .unwrap_or(Bootstrap {
-                identity,
-                initial_members: Vec::new(),
-            })),
-        None if config.joins => Ok(bootstrap::join(config, interrupted, |others, agrees| {
-            ask_members(others, tls, JOIN_TIMEOUT, agrees)
-        })?),
-        None => {
-            let bootstrap = bootstrap::plan(config, interrupted)?;
-            let others = bootstrap::others(&bootstrap);
-            if let Some(roster) = (!others.is_empty())
-                .then(|| {
-                    let has_run =
-                        |roster: &Roster| bootstrap::check_is_new(&bootstrap, roster).is_err();
-                    ask_members(&others, tls, BOOTSTRAP_TIMEOUT, has_run)
-                })
-                .flatten()
-            {
-                bootstrap::check_is_new(&bootstrap, &roster)?;
-            }
-            Ok(bootstrap)
-        }
-    }
-}
-
-/// Asks the members at these peer URLs for their member list. Prefers a list for which
-/// `is_preferred` returns true. Returns None if no member answers.
-fn ask_members(
-    peer_urls: &[String],
-    tls: Option<&PeerTls>,
-    timeout: Duration,
-    is_preferred: impl Fn(&Roster) -> bool,
-) -> Option<Roster> {
-    raft::ask_for_members(peer_urls, tls, timeout, is_preferred)
-        .inspect_err(|error| tracing::warn!(%error, "could not ask the other members"))
-        .ok()
-        .flatten()
 }
 
 fn raft_config(config: &Config, bootstrap: Bootstrap, tls: Option<PeerTls>) -> raft::Config {

@@ -9,13 +9,13 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
+use keystead_traces::{CallSpan, Traces};
 
 use super::calls::{RANGE, ShardCalls, UNARY};
 use super::slow_request::{self, Stats};
 use crate::config::WarnAfter;
 use crate::error::Code;
 use crate::net::grpc::PREFIX_BYTES;
-use crate::traces::{CallSpan, Traces};
 
 /// Counts the calls of one client connection.
 pub struct ClientMeter {

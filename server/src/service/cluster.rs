@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use keystead_bootstrap::{added_member_id, peer_urls};
 use keystead_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
@@ -12,11 +13,10 @@ use keystead_raft::MemberChange;
 
 use super::{refuse_unknown, unary};
 use crate::error::GrpcStatus;
-use crate::identity::added_member_id;
 use crate::member::Member as Local;
 use crate::net::Call;
 use crate::net::grpc::Metadata;
-use crate::{member_changes, peer_urls};
+use crate::member_changes;
 
 /// The Cluster service.
 #[derive(Clone)]

@@ -15,6 +15,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
 use bytes::Bytes;
+use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row};
 use keystead_raft::{DataDirError, RestoredDir, first_applied_state};
 
@@ -22,7 +23,6 @@ use super::buckets::{Buckets, Facts, FileRow};
 use super::progress::Progress;
 use super::replaced::{Changes, Replaced};
 use super::source::{FileError, FileProblem, Source};
-use crate::bootstrap::{self, Bootstrap, BootstrapError};
 use crate::config::Config;
 
 /// How many bytes of rows one transaction writes. LMDB keeps them in memory until the commit.
@@ -90,7 +90,7 @@ pub fn restore(
 ) -> Result<Restored, RestoreError> {
     // Only a discovery waits, and a restored member has none.
     let (_never, interrupted) = tokio::sync::watch::channel(false);
-    let founding = bootstrap::plan(config, &interrupted)?;
+    let founding = bootstrap::plan(&config.bootstrap(), &interrupted)?;
     check_log_dir(config)?;
     let in_file = |problem: FileProblem| problem.of(&what.file);
     let source = &Source::open(&what.file, progress).map_err(in_file)?;

@@ -1,8 +1,5 @@
-//! Determines the cluster of a member with a new data directory: its initial members and their ids,
-//! or the running cluster that it joins. Called by the node.
-//!
-//! Once the data directory is initialised it stores the cluster, and the flags about the initial
-//! cluster are ignored, as in etcd.
+//! Derives the initial members and their ids from the options, and checks them against the member list of a
+//! running cluster.
 
 use std::collections::BTreeMap;
 
@@ -115,19 +112,19 @@ fn list(name: &str, urls: &[String]) -> String {
 /// The cluster of a new member: either a new cluster, for which all initial members determine the
 /// same value, or a running cluster that this member joins.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Bootstrap {
+pub struct Bootstrap {
     /// The ids of the cluster and of this member.
-    pub(crate) identity: Identity,
+    pub identity: Identity,
     /// The initial members in the order of their ids. Empty when the member joins a running
     /// cluster.
-    pub(crate) initial_members: Vec<Member>,
+    pub initial_members: Vec<Member>,
 }
 
 /// Determines the new cluster that this member creates, alone or with others.
 ///
 /// # Errors
 /// See [`BootstrapError`].
-pub(crate) fn plan(
+pub fn plan(
     config: &Config,
     interrupted: &watch::Receiver<bool>,
 ) -> Result<Bootstrap, BootstrapError> {
@@ -204,7 +201,7 @@ pub(crate) fn join(
     let others: Vec<_> = others.flat_map(|(_, urls)| urls.clone()).collect();
     let bootstrap_from = |roster: &Roster| {
         let bootstrap = Bootstrap {
-            identity: identify(config, &named, roster)?,
+            identity: find_ids(config, &named, roster)?,
             initial_members: Vec::new(),
         };
         check_is_new(&bootstrap, roster)?;
@@ -216,7 +213,7 @@ pub(crate) fn join(
 }
 
 /// Finds this member's ids in the cluster's member list, which must match `--initial-cluster`.
-fn identify(
+fn find_ids(
     config: &Config,
     named: &BTreeMap<String, Vec<String>>,
     roster: &Roster,

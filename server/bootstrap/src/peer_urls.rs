@@ -25,7 +25,7 @@ pub(crate) fn by_name(list: &str) -> Result<BTreeMap<String, Vec<String>>, Strin
 /// # Errors
 /// [`Refusal::BadMemberUrls`] when there are no URLs, or one has an unsupported scheme, no port or
 /// a path.
-pub(crate) fn checked(urls: &[String]) -> Result<Vec<String>, Refusal> {
+pub fn checked(urls: &[String]) -> Result<Vec<String>, Refusal> {
     let mut checked: Vec<_> = urls.iter().map(|url| url.trim().to_owned()).collect();
     if checked.is_empty() || !checked.iter().all(|url| is_usable(url)) {
         return Err(Refusal::BadMemberUrls);

@@ -13,25 +13,38 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span};
 use tokio::runtime::{Builder, Runtime};
+use tonic::Code;
 
-use crate::config;
-use crate::error::Code;
+/// Where traces go and how many, as in etcd's `--distributed-tracing-*`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    /// The host and port of the collector, which takes OTLP over gRPC without TLS.
+    pub collector: String,
+    /// The resource attribute `service.name`.
+    pub service_name: String,
+    /// The resource attribute `service.instance.id`.
+    pub instance_id: Option<String>,
+    /// How many of a million calls are traced. Calls of traced clients are always traced.
+    pub samples_per_million: u32,
+}
 
 /// Begins the spans.
 #[derive(Clone)]
-pub(crate) struct Traces(SdkTracer);
+pub struct Traces(SdkTracer);
 
 /// Sends finished spans in the background. Its queue holds 2,048 spans; while it is full, further ones are dropped.
-pub(crate) struct Export {
+pub struct Export {
     provider: SdkTracerProvider,
     /// Drives the connection to the collector.
     _runtime: Runtime,
 }
 
 impl Export {
+    /// Starts the threads that send the spans.
+    ///
     /// # Errors
     /// The address is invalid, or a thread cannot be started. The collector need not run yet.
-    pub(crate) fn start(traces: &config::Traces) -> io::Result<Self> {
+    pub fn start(config: &Config) -> io::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("traces")
@@ -41,15 +54,15 @@ impl Export {
             let _entered = runtime.enter();
             SpanExporter::builder()
                 .with_tonic()
-                .with_endpoint(format!("http://{}", traces.collector))
+                .with_endpoint(format!("http://{}", config.collector))
                 .build()
                 .map_err(io::Error::other)?
         };
-        let mut service = vec![KeyValue::new("service.name", traces.service_name.clone())];
-        if let Some(id) = &traces.instance_id {
+        let mut service = vec![KeyValue::new("service.name", config.service_name.clone())];
+        if let Some(id) = &config.instance_id {
             service.push(KeyValue::new("service.instance.id", id.clone()));
         }
-        let share = f64::from(traces.samples_per_million) / 1e6;
+        let share = f64::from(config.samples_per_million) / 1e6;
         let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(share)));
         let provider = SdkTracerProvider::builder()
             .with_batch_exporter(exporter)
@@ -62,7 +75,8 @@ impl Export {
         })
     }
 
-    pub(crate) fn traces(&self) -> Traces {
+    /// Returns a handle whose spans this export sends.
+    pub fn traces(&self) -> Traces {
         Traces(self.provider.tracer("keystead"))
     }
 }
@@ -78,12 +92,7 @@ impl Drop for Export {
 
 impl Traces {
     /// Begins the span of a call to the method at `path`.
-    pub(crate) fn begin(
-        &self,
-        path: &str,
-        headers: &HeaderMap,
-        client: Option<SocketAddr>,
-    ) -> CallSpan {
+    pub fn begin(&self, path: &str, headers: &HeaderMap, client: Option<SocketAddr>) -> CallSpan {
         let caller =
             TraceContextPropagator::new().extract_with_context(&Context::new(), &Headers(headers));
         let name = path.trim_start_matches('/');
@@ -108,11 +117,11 @@ impl Traces {
 }
 
 /// The span of one call.
-pub(crate) struct CallSpan(Box<Span>);
+pub struct CallSpan(Box<Span>);
 
 impl CallSpan {
     /// Ends the span with the status of the call.
-    pub(crate) fn end(mut self, code: Code) {
+    pub fn end(mut self, code: Code) {
         self.0
             .set_attribute(KeyValue::new("rpc.grpc.status_code", code as i64));
         // The other codes are mistakes of the client.

@@ -1,5 +1,5 @@
 //! Finds the initial members of a new cluster: in DNS (`srv.rs`, etcd's `--discovery-srv`) or in the keys of another
-//! cluster (`registry.rs`, etcd's `--discovery-endpoints`). Called by `bootstrap.rs`, only while the data directory is
+//! cluster (`registry.rs`, etcd's `--discovery-endpoints`). Called by `plan.rs`, only while the data directory is
 //! new; afterwards the directory stores the members.
 
 mod registry;
