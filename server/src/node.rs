@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use keystead_bootstrap::{Bootstrap, BootstrapError, DiscoveryError, identify};
 use keystead_raft::{self as raft, Consensus, DataDir, PeerTls};
 use keystead_state::{Limits, Refusal};
@@ -15,6 +16,7 @@ use keystead_tls::{Acceptor, Connector, Handshakes};
 use keystead_traces::Export;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::apply_observer::ApplyObserver;
@@ -293,30 +295,23 @@ fn start_background(
     queued_changes: mpsc::Receiver<QueuedChange>,
 ) -> io::Result<JoinHandle<()>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    thread::Builder::new()
-        .name("background".into())
-        .spawn(move || {
-            let mut stopping = member.stopping.clone();
-            runtime.block_on(async move {
-                let revocations = Revocations::new(member.consensus.clone());
-                let reaper = tokio::spawn(lease::reap(lessor.clone(), revocations));
-                let checkpoints = Checkpoints::new(member.consensus.clone());
-                let checkpointer = tokio::spawn(lease::checkpoint(lessor, checkpoints));
-                let changes =
-                    tokio::spawn(member_changes::apply_queued(member.clone(), queued_changes));
-                let checked = member.clone();
-                let checks = tokio::spawn(async move { corruption::run(&checked).await });
-                let tokens = tokio::spawn(sweep(member.tokens.clone()));
-                let compactor = tokio::spawn(compactor::run(member));
-                let _stopped = stopping.wait_for(|stop| *stop).await;
-                compactor.abort();
-                tokens.abort();
-                checks.abort();
-                changes.abort();
-                checkpointer.abort();
-                reaper.abort();
-            });
-        })
+    let mut stopping = member.stopping.clone();
+    let revocations = Revocations::new(member.consensus.clone());
+    let checkpoints = Checkpoints::new(member.consensus.clone());
+    let tasks = [
+        lease::reap(lessor.clone(), revocations).boxed(),
+        lease::checkpoint(lessor, checkpoints).boxed(),
+        member_changes::apply_queued(member.clone(), queued_changes).boxed(),
+        sweep(member.tokens.clone()).boxed(),
+        compactor::run(member.clone()).boxed(),
+        async move { corruption::run(&member).await }.boxed(),
+    ];
+    let run = async move {
+        let _aborted_on_drop = JoinSet::from_iter(tasks);
+        let _stopped = stopping.wait_for(|stop| *stop).await;
+    };
+    let thread = thread::Builder::new().name("background".into());
+    thread.spawn(move || runtime.block_on(run))
 }
 
 /// Removes expired tokens from time to time.

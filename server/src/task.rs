@@ -1,12 +1,13 @@
-//! Starts tasks on this thread.
+//! Starts tasks on this thread. tokio compiles some hundred functions for each type of task, so all tasks have one type.
 
-use std::future::Future;
-use std::pin::Pin;
+use futures::future::LocalBoxFuture;
 
 /// Runs `future` on this thread's executor.
-///
-/// tokio compiles some hundred functions for each type of future that it runs. All tasks therefore have one type.
 pub(crate) fn spawn_local(future: impl Future<Output = ()> + 'static) {
-    let future: Pin<Box<dyn Future<Output = ()>>> = Box::pin(future);
-    tokio::task::spawn_local(future);
+    tokio::task::spawn_local(boxed(future));
+}
+
+/// Gives `future` the common type, for a `JoinSet`.
+pub(crate) fn boxed(future: impl Future<Output = ()> + 'static) -> LocalBoxFuture<'static, ()> {
+    Box::pin(future)
 }

@@ -81,21 +81,24 @@ impl Handshakes {
     /// The client did not complete the handshake in time, has closed the connection, is not trusted
     /// or does not speak TLS.
     pub async fn accept(&self, socket: Socket, may_be_plain: bool) -> io::Result<AcceptedSocket> {
-        let Some(runtime) = &self.runtime else {
-            return Err(io::ErrorKind::NotConnected.into());
-        };
+        match self.spawn(socket, may_be_plain).join_next().await {
+            Some(accepted) => accepted.map_err(io::Error::other)?,
+            None => Err(io::ErrorKind::NotConnected.into()),
+        }
+    }
+
+    /// Starts a handshake, which dropping the set cancels. Not `async`, or every calling crate would compile the task.
+    fn spawn(&self, socket: Socket, may_be_plain: bool) -> JoinSet<io::Result<AcceptedSocket>> {
         let acceptor = self.acceptor.clone();
         let handshake = async move {
             let accepted = handshake(&acceptor, socket.register()?, may_be_plain);
             timeout(HANDSHAKE_TIMEOUT, accepted).await?
         };
-        // Dropping a JoinSet cancels its task.
         let mut task = JoinSet::new();
-        task.spawn_on(handshake, runtime.handle());
-        match task.join_next().await {
-            Some(accepted) => accepted.map_err(io::Error::other)?,
-            None => Err(io::ErrorKind::NotConnected.into()),
+        if let Some(runtime) = &self.runtime {
+            task.spawn_on(handshake, runtime.handle());
         }
+        task
     }
 }
 

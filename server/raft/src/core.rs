@@ -34,6 +34,7 @@ use crate::proposer::Proposer;
 use crate::purge;
 use crate::raft_handle::Raft;
 use crate::reads::{ReadContext, ReadRounds, Reads};
+use crate::task::spawn;
 use crate::wal::Wal;
 
 /// How long a clean stop waits for open proposals.
@@ -142,7 +143,7 @@ impl Core {
             Err(error) => return drop(started.send(Err(StartError::Core(error.to_string())))),
         };
         let (leading_sender, leading) = watch::channel(Leadership::default());
-        tokio::spawn(leadership::follow(
+        spawn(leadership::follow(
             raft.clone(),
             id,
             self.member_state.clone(),
@@ -167,8 +168,8 @@ impl Core {
             unflushed_limit_bytes: self.config.unflushed_limit_bytes,
         };
         let serving = serve_all(peers.shared.clone(), serving, self.listeners);
-        let serving = tokio::spawn(serving);
-        tokio::spawn(self.rounds.run(ReadContext {
+        let serving = spawn(serving);
+        spawn(self.rounds.run(ReadContext {
             raft: raft.clone(),
             log,
             peers: peers.clone(),
@@ -180,23 +181,23 @@ impl Core {
             deadline: self.config.proposal_deadline(),
             patience: self.config.election_timeout,
         }));
-        tokio::spawn(heartbeats::send(
+        spawn(heartbeats::send(
             raft.clone(),
             leading.clone(),
             self.config.heartbeat,
         ));
-        tokio::spawn(purge::follow(
+        spawn(purge::follow(
             raft.clone(),
             self.flusher_thread.purgeable.clone(),
         ));
-        tokio::spawn(send_pings(
+        spawn(send_pings(
             raft.clone(),
             peers.clone(),
             self.config.election_timeout,
         ));
         let (queue, forwards) = (self.queue.clone(), self.forwards);
         let proposer = Proposer::new(queue, raft.clone(), peers.clone(), forwards, leading);
-        let proposer = tokio::spawn(proposer.run());
+        let proposer = spawn(proposer.run());
         if started.send(Ok((raft.clone(), peers))).is_err() {
             return;
         }

@@ -4,6 +4,7 @@ use std::io;
 use std::thread;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, FutureExt as _};
 use keystead_mvcc::{HashKv, ReadError, Store};
 use tokio::sync::oneshot;
 
@@ -23,9 +24,14 @@ impl Consensus {
 
     /// Asks all other members for their hash at `revision`. A member that takes longer than `patience` counts as unanswered.
     /// Must be awaited on a runtime with I/O enabled.
-    pub async fn hashes_of_others(&self, revision: i64, patience: Duration) -> Vec<HashAnswer> {
+    pub fn hashes_of_others(
+        &self,
+        revision: i64,
+        patience: Duration,
+    ) -> BoxFuture<'static, Vec<HashAnswer>> {
         let tls = self.0.peers.shared.tls.clone();
-        ask_for_hashes(self.0.identity, tls, self.members(), revision, patience).await
+        // With an `async fn`, the calling crate would compile dialling and TLS again.
+        ask_for_hashes(self.0.identity, tls, self.members(), revision, patience).boxed()
     }
 }
 

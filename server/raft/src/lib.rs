@@ -66,6 +66,7 @@ mod snapshot;
 mod space;
 mod status;
 mod suspend;
+mod task;
 #[cfg(test)]
 mod tests;
 mod type_config;

@@ -27,6 +27,7 @@ use crate::peers::{ConnectionError, Peers};
 use crate::proposal_queue::{Batch, EntryDraft, InFlightPermit, ProposalQueue, oldest};
 use crate::raft_handle::Raft;
 use crate::replies::Replies;
+use crate::task::spawn;
 use crate::type_config::{Callback, Proposal, TypeConfig};
 
 /// Unanswered messages to the leader. With two, one can be processed while the next is collected.
@@ -176,7 +177,7 @@ impl Proposer {
         });
         let (connections, returns) = (self.peers.connections(leader), self.returns.clone());
         self.forwards_in_flight += 1;
-        tokio::spawn(async move {
+        spawn(async move {
             let answer = tokio::select! {
                 biased;
                 answer = connections.calls.call(what) => answer,

@@ -10,6 +10,8 @@ use std::time::Duration;
 use openraft::{AsyncRuntime, Instant as _, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioRuntime};
 
+use crate::task;
+
 /// Shorter sleeps return at once.
 const SHORTEST_SLEEP: Duration = Duration::from_micros(500);
 
@@ -36,7 +38,7 @@ impl AsyncRuntime for CoreRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        task::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

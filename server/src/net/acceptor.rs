@@ -15,6 +15,7 @@ use super::Traffic;
 use super::listener::{Bound, Listener};
 use super::shard::{self, Connections};
 use crate::config::Encryption;
+use crate::task::boxed;
 
 /// The pause after a failed accept, when files or memory have run out.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
@@ -59,7 +60,9 @@ async fn accept_all(
             traffic,
         });
         let (shards, permits) = (shards.clone(), permits.clone());
-        tasks.spawn_local(accept(listener, traffic, tls, shards, permits, index));
+        tasks.spawn_local(boxed(accept(
+            listener, traffic, tls, shards, permits, index,
+        )));
     }
     drop(shards);
     let _stopped = stopping.wait_for(|stop| *stop).await;
@@ -94,7 +97,11 @@ async fn accept(
                     // This fails only if the shard has stopped.
                     None => drop(shard.send((AcceptedSocket::plain(socket), traffic, permit))),
                     Some(tls) => {
-                        pending.spawn_local(tls.clone().handshake(socket, shard.clone(), permit));
+                        pending.spawn_local(boxed(tls.clone().handshake(
+                            socket,
+                            shard.clone(),
+                            permit,
+                        )));
                     }
                 }
             }

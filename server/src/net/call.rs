@@ -95,27 +95,30 @@ impl Call {
     }
 
     fn with_message(
-        self,
+        mut self,
         missing: GrpcStatus,
         then: impl FnOnce(Bytes, Metadata, Reply) + 'static,
     ) {
+        let mut unregistered = Context::from_waker(Waker::noop());
+        match self.incoming.poll_message(&mut unregistered) {
+            Poll::Ready(message) => pass_on(message, &missing, self.metadata, self.reply, then),
+            Poll::Pending => self.await_message(missing, Box::new(then)),
+        }
+    }
+
+    /// Not generic, so that the task is compiled once for all methods.
+    fn await_message(self, missing: GrpcStatus, then: Box<dyn FnOnce(Bytes, Metadata, Reply)>) {
         let Self {
             metadata,
             mut incoming,
             reply,
             ..
         } = self;
-        let mut unregistered = Context::from_waker(Waker::noop());
-        match incoming.poll_message(&mut unregistered) {
-            Poll::Ready(message) => pass_on(message, &missing, metadata, reply, then),
-            Poll::Pending => {
-                spawn_local(async move {
-                    let message = message_within(metadata.timeout, &mut incoming).await;
-                    reply.backlog.room().await;
-                    pass_on(message, &missing, metadata, reply, then);
-                });
-            }
-        }
+        spawn_local(async move {
+            let message = message_within(metadata.timeout, &mut incoming).await;
+            reply.backlog.room().await;
+            pass_on(message, &missing, metadata, reply, then);
+        });
     }
 
     /// Opens a streaming call, on which both sides may send many messages.

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use super::listener::Bound;
 use super::{ConnectionLimits, Handler, Traffic, acceptor, connection};
+use crate::task::boxed;
 
 /// The running shards and the acceptor.
 pub struct Shards {
@@ -124,13 +125,13 @@ async fn serve(
             connection = accepted.recv() => {
                 let Some((connection, traffic, permit)) = connection else { break };
                 let (limits, handler, stopping) = (limits.clone(), handler.clone(), stopping.clone());
-                connections.spawn_local(async move {
+                connections.spawn_local(boxed(async move {
                     let served = connection::serve(connection, traffic, limits, handler, stopping);
                     if let Err(error) = served.await {
                         tracing::warn!(%error, "could not register a connection with the runtime; closing it");
                     }
                     drop(permit);
-                });
+                }));
             }
             Some(_ended) = connections.join_next() => {}
         }

@@ -14,9 +14,9 @@ use keystead_raft::MemberChange;
 use super::{refuse_unknown, unary};
 use crate::error::GrpcStatus;
 use crate::member::Member as Local;
+use crate::member_changes;
 use crate::net::Call;
 use crate::net::grpc::Metadata;
-use crate::member_changes;
 
 /// The Cluster service.
 #[derive(Clone)]

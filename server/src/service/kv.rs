@@ -23,6 +23,7 @@ use crate::member::Member;
 use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Reply};
 use crate::proposals::Proposals;
+use crate::task::spawn_local;
 
 /// The KV service of one shard.
 #[derive(Clone)]
@@ -97,7 +98,7 @@ impl Kv {
     pub(super) fn compact(&self, call: Call) {
         let member = self.member.clone();
         call.unary(move |message, metadata, reply| {
-            tokio::task::spawn_local(async move {
+            spawn_local(async move {
                 match compact(&member, message, &metadata).await {
                     Ok(answer) => reply.answer(answer),
                     Err(status) => reply.refuse(&status),

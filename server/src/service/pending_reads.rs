@@ -14,6 +14,7 @@ use crate::error::GrpcStatus;
 use crate::member::Member;
 use crate::net::Reply;
 use crate::net::grpc::Metadata;
+use crate::task::spawn_local;
 
 /// Reads that may wait on one shard, as many as writes may wait for consensus. Further reads are refused.
 const MAX_READS: usize = 16 << 10;
@@ -64,7 +65,7 @@ impl PendingReads {
         });
         if arrived.len() == 1 {
             // The task runs after all connections that are ready now, so it finds their reads, too.
-            tokio::task::spawn_local(self.clone().answer_arrived());
+            spawn_local(self.clone().answer_arrived());
         }
     }
 

@@ -22,12 +22,12 @@ pub(crate) async fn connect(url: &str, tls: Option<&PeerTls>) -> io::Result<Box<
         Some(("http", authority)) => Ok(Box::new(connect_tcp(authority).await?)),
         Some(("https", authority)) => {
             let socket = connect_tcp(authority).await?;
-            encryption::connect(tls, host(authority), socket).await
+            encryption::connect(tls, host(authority), Box::new(socket)).await
         }
         Some(("unix", path)) => Ok(Box::new(UnixStream::connect(path).await?)),
         Some(("unixs", path)) => {
             let socket = UnixStream::connect(path).await?;
-            encryption::connect(tls, host(path), socket).await
+            encryption::connect(tls, host(path), Box::new(socket)).await
         }
         _ => Err(io::Error::new(
             io::ErrorKind::Unsupported,

@@ -5,7 +5,6 @@ use std::io;
 use std::sync::Arc;
 
 use keystead_tls::{Connector, Handshakes, Socket as Unpolled};
-use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::socket::Socket;
 
@@ -25,14 +24,11 @@ impl fmt::Debug for PeerTls {
 }
 
 /// Encrypts a connection to the member at `host`.
-pub(super) async fn connect<S>(
+pub(super) async fn connect(
     tls: Option<&PeerTls>,
     host: &str,
-    socket: S,
-) -> io::Result<Box<dyn Socket>>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+    socket: Box<dyn Socket>,
+) -> io::Result<Box<dyn Socket>> {
     let Some(tls) = tls else {
         return Err(io::Error::new(
             io::ErrorKind::Unsupported,

@@ -5,11 +5,11 @@
 use std::io;
 use std::time::Duration;
 
+use futures::future::join_all;
 use keystead_mvcc::HashKv;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::{Answer, Ask, Hash, Line, Reason, answer, ask};
 use tokio::io::{ReadHalf, WriteHalf};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::DIAL_TIMEOUT;
@@ -74,22 +74,15 @@ pub(crate) async fn ask_all(
     patience: Duration,
 ) -> Vec<HashAnswer> {
     let others = members.into_iter().filter(|it| it.id != me.member_id);
-    let mut asked: JoinSet<_> = others
-        .map(|member| (member, tls.clone()))
-        .map(|(member, tls)| async move {
-            let answer = timeout(patience, ask_one(me, tls.as_ref(), &member, revision)).await;
-            HashAnswer {
-                member_id: member.id,
-                answer: answer
-                    .unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())),
-            }
-        })
-        .collect();
-    let mut answers = Vec::new();
-    while let Some(answer) = asked.join_next().await {
-        // The tasks neither panic nor are they aborted.
-        answers.extend(answer);
-    }
+    let tls = tls.as_ref();
+    let asked = others.map(|member| async move {
+        let answer = timeout(patience, ask_one(me, tls, &member, revision)).await;
+        HashAnswer {
+            member_id: member.id,
+            answer: answer.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())),
+        }
+    });
+    let mut answers = join_all(asked).await;
     answers.sort_unstable_by_key(|answer| answer.member_id);
     answers
 }

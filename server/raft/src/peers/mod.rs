@@ -50,6 +50,7 @@ use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::data_dir::Identity;
 use crate::member_state::MemberState;
+use crate::task::boxed;
 use connection::PeerConnection;
 
 /// How long a peer may take to answer on the log's connection: its disk may be slow.
@@ -165,7 +166,7 @@ impl Peers {
         }
         let connection = |purpose| {
             let (connection, task) = PeerConnection::new(target, purpose, self.shared.clone());
-            self.runtime.spawn(task);
+            self.runtime.spawn(boxed(task));
             connection
         };
         let created = Arc::new(PeerConnections {

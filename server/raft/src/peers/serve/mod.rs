@@ -45,6 +45,7 @@ use crate::proposer::{ForwardAnswer, ForwardSink};
 use crate::quorum_check::LeaderVote;
 use crate::raft_handle::Raft;
 use crate::reads::Reads;
+use crate::task::boxed;
 use crate::type_config::TypeConfig;
 
 /// How long a new connection may take to complete the handshake.
@@ -176,7 +177,7 @@ pub(crate) async fn all(shared: Arc<Shared>, context: ServerContext, listeners: 
     let mut ports = JoinSet::new();
     for listener in listeners {
         match Port::of(listener).await {
-            Ok(port) => drop(ports.spawn(accept_all(server.clone(), port))),
+            Ok(port) => drop(ports.spawn(boxed(accept_all(server.clone(), port)))),
             Err(error) => tracing::error!(%error, "cannot listen on a peer port"),
         }
     }
@@ -192,7 +193,7 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
         match port.accept().await {
             Ok(accepted) => {
                 let (server, permit) = (server.clone(), server.connection_limit.admit());
-                connections.spawn(async move {
+                connections.spawn(boxed(async move {
                     let connection = async {
                         let socket = accepted.open(server.shared.tls.as_ref()).await?;
                         connection(server, &permit, socket).await
@@ -204,7 +205,7 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
                     if let Err(error) = ended {
                         tracing::debug!(%error, "a connection from a peer ended");
                     }
-                });
+                }));
             }
             Err(error) => {
                 tracing::warn!(%error, "could not accept a connection from a peer");
@@ -310,12 +311,12 @@ async fn calls(
         // Only an answer that takes longer needs a task of its own.
         let permit = room.clone().acquire_owned().await.map_err(invalid)?;
         let answers = answers.clone();
-        asked.spawn(async move {
+        asked.spawn(boxed(async move {
             let what = Some(answer.await);
             // The connection may be gone.
             answers.send(Answer { id, what }).await.ok();
             drop(permit);
-        });
+        }));
     }
 }
 
@@ -373,7 +374,12 @@ async fn log(
                 .raft
                 .stream_append(input)
                 .map(|result| result.ok());
-            answering.spawn(acknowledge(server.clone(), id, results, answers.clone()));
+            answering.spawn(boxed(acknowledge(
+                server.clone(),
+                id,
+                results,
+                answers.clone(),
+            )));
             session = Some(Session { id, requests });
         }
         if let Some(Session { requests, .. }) = &session {
