@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use keystead_bootstrap::SelfSigned;
 pub use keystead_bootstrap::{Discovery, Registry, RegistryEndpoint, SrvRecords};
 use keystead_tls as tls;
 pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
-use crate::self_signed::SelfSigned;
 
 /// The etcd release that this member behaves like and reports by default.
 pub const REPORTED_VERSION: &str = "3.6.16";

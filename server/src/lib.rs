@@ -33,7 +33,6 @@ pub mod net;
 mod node;
 mod open_files;
 mod proposals;
-mod self_signed;
 mod service;
 pub mod snapshot;
 mod task;
@@ -42,10 +41,9 @@ mod testing;
 pub mod watch;
 
 pub use config::{Config, REPORTED_VERSION};
-pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError};
+pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError, SelfSigned};
 /// Makes any panic end the process. See [`keystead_raft::abort_on_panic`].
 pub use keystead_raft::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
 pub use node::{Node, Removal, StartError};
-pub use self_signed::SelfSigned;

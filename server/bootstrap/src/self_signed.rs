@@ -33,7 +33,7 @@ impl SelfSigned {
     ///
     /// # Errors
     /// The files cannot be written, or a host is not valid in a certificate.
-    pub(crate) fn ensure(&self) -> io::Result<()> {
+    pub fn ensure(&self) -> io::Result<()> {
         let Files { certificate, key } = &self.pair;
         if certificate.exists() && key.exists() {
             return Ok(());
