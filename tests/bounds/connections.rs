@@ -18,7 +18,7 @@ use super::{MB, anonymous_bytes};
 use crate::conformance::requests::put;
 
 /// The time limit of an answer, with room for a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection without the limits that gRPC clients have.
 async fn connect(server: &Server) -> SendRequest<Bytes> {

@@ -247,6 +247,16 @@ pub(crate) mod tests {
         client
     }
 
+    /// Like [`client`], but its runtime is never dropped as idle, however long the test is paused.
+    fn client_with_runtime() -> Client {
+        let client = client();
+        client.blocking_runtime().0.lock().state = State::Idle {
+            runtime: SmallRuntime::start().expect("there are free descriptors"),
+            used: false,
+        };
+        client
+    }
+
     /// A request of a new client that runs on the thread that waits for it.
     pub(crate) fn request_of_this_thread<T: Send + 'static>(
         work: impl Future<Output = Result<T>> + Send + 'static,
@@ -267,7 +277,7 @@ pub(crate) mod tests {
 
     #[test]
     fn one_thread_at_a_time_runs_its_request_itself() {
-        let client = client();
+        let client = client_with_runtime();
         assert!(runs_here(&client));
         let (begun, begins) = mpsc::channel();
         let (end, ended) = tokio::sync::oneshot::channel();
@@ -289,7 +299,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_failed_or_interrupted_request_leaves_the_runtime_for_the_next() {
-        let client = client();
+        let client = client_with_runtime();
         let kind = |request: Call<()>| request.wait(None, || true).expect_err("it fails").kind;
         let panics = Call::request(&client, |_| async { panic!("expected by this test") });
         assert_eq!(kind(panics), ErrorKind::Internal);

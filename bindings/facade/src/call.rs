@@ -208,20 +208,24 @@ mod tests {
     #[test]
     fn a_slow_request_can_be_interrupted_and_continues_if_it_is_not() {
         for interrupts in [false, true] {
-            let request = request_of_this_thread(async {
-                tokio::time::sleep(Duration::from_millis(300)).await;
+            let end = Arc::new(tokio::sync::Notify::new());
+            let ended = end.clone();
+            let request = request_of_this_thread(async move {
+                ended.notified().await;
                 Ok(())
             });
             let mut asked = 0;
             let answer = request.wait(None, || {
                 asked += 1;
+                if asked == 2 {
+                    end.notify_one();
+                }
                 interrupts
             });
             if interrupts {
                 assert_eq!((kind(answer), asked), (ErrorKind::Interrupted, 1));
             } else {
                 assert!(matches!(answer, Ok(())));
-                assert!(asked > 1);
             }
         }
     }

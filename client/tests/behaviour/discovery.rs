@@ -74,6 +74,7 @@ impl Dns {
     fn options(&self, endpoint: &str) -> ConnectOptions {
         ConnectOptions {
             nameservers: vec![self.address],
+            dial_timeout: TIMEOUT,
             ..ConnectOptions::new([endpoint])
         }
     }
@@ -130,7 +131,7 @@ async fn the_first_name_server_decides_however_fast_the_second_is() {
     private.set("_etcd-client._tcp.cluster.test", &[&member]);
     let options = ConnectOptions {
         nameservers: vec![private.address, public.address],
-        ..ConnectOptions::new(["srv://cluster.test"])
+        ..private.options("srv://cluster.test")
     };
     let client = Client::connect(options).await.expect("it is found");
     put(&client, "a").await;

@@ -1,6 +1,7 @@
 //! Tests of the client against scripted servers: every way in which a call can end, and what the client does then.
 //! There are three servers: `fake` controls HTTP/2 frames, `member` answers messages by method, and `watch_server` has
-//! watch streams that a test controls directly. The other files contain the tests.
+//! watch streams that a test controls directly. `time_limit` adapts limits to a busy machine. The other files
+//! contain the tests.
 
 mod auth;
 mod cache;
@@ -17,6 +18,7 @@ mod registry;
 mod scan;
 mod session;
 mod telemetry;
+mod time_limit;
 mod waiting_thread;
 mod watch;
 mod watch_server;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use keystead_client::{Client, Code, Error, Kind, Outcome};
 
 use crate::fake::{Act, CANCEL, ENHANCE_YOUR_CALM, Fake, INTERNAL_ERROR, REFUSED_STREAM};
+use crate::time_limit::with_enough_time;
 
 /// Writes a key. The server treats the first attempt as `act` says and answers later ones normally.
 async fn put_meets(act: Act) -> (Result<i64, Error>, Fake) {
@@ -250,14 +251,19 @@ async fn a_write_that_times_out_after_it_was_sent_has_an_unknown_outcome() {
 
 #[tokio::test]
 async fn a_write_refused_until_the_deadline_fails_with_the_refusal() {
-    let refusal = Act::Refuse(2, "etcdserver: too many requests");
-    let fake = Fake::start(vec![refusal; 1000]).await;
-    let client = Client::lazy(fake.options()).expect("the URL is valid");
-    let client = client.with_deadline(Duration::from_millis(400));
-    let error = client
-        .put("k", "v")
-        .await
-        .expect_err("it is always refused");
+    let error = with_enough_time(Duration::from_millis(400), async |deadline| {
+        let refusal = Act::Refuse(2, "etcdserver: too many requests");
+        let fake = Fake::start(vec![refusal; 1000]).await;
+        let client = Client::lazy(fake.options()).expect("the URL is valid");
+        let put = client.with_deadline(deadline).put("k", "v").await;
+        let error = put.expect_err("it is always refused");
+        // The client pauses between attempts.
+        let attempts = fake.requests();
+        assert!(attempts as u128 <= deadline.as_millis() / 20, "{attempts}");
+        // If the deadline passes during an attempt, its outcome is unknown.
+        (attempts > 1 && error.outcome != Outcome::Unknown).then_some(error)
+    })
+    .await;
     assert_eq!(
         (error.kind, error.message.as_str(), error.outcome),
         (
@@ -267,6 +273,4 @@ async fn a_write_refused_until_the_deadline_fails_with_the_refusal() {
         )
     );
     assert!(error.retryable);
-    // The delay between attempts increases.
-    assert!((2..=20).contains(&fake.requests()), "{}", fake.requests());
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use keystead_client::{Client, ConnectOptions, Outcome};
 
 use crate::fake::{Act, CANCEL, Fake, INTERNAL_ERROR, REFUSED_STREAM};
+use crate::time_limit::with_enough_time;
 
 /// The requests of one seed, and the number of callers that share them.
 const REQUESTS: usize = 60;
@@ -40,7 +41,7 @@ fn random_act(random: &mut fastrand::Rng) -> Act {
 /// How a write ended.
 type Ending = Result<(), Outcome>;
 
-async fn run(seed: u64) -> (Vec<Ending>, Vec<bytes::Bytes>) {
+async fn run(seed: u64, deadline: Duration) -> (Vec<Ending>, Vec<bytes::Bytes>) {
     let mut random = fastrand::Rng::with_seed(seed);
     let mut script = || {
         (0..REQUESTS)
@@ -50,7 +51,7 @@ async fn run(seed: u64) -> (Vec<Ending>, Vec<bytes::Bytes>) {
     let fakes = [Fake::start(script()).await, Fake::start(script()).await];
     let options = ConnectOptions::new(fakes.iter().map(Fake::url));
     let client = Client::lazy(options).expect("the URLs are valid");
-    let client = client.with_deadline(DEADLINE);
+    let client = client.with_deadline(deadline);
     let callers = (0..CALLERS).map(|caller| {
         let client = client.clone();
         async move {
@@ -73,12 +74,18 @@ async fn no_write_runs_twice_and_every_outcome_is_correct() {
     let long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
     let seeds = if long { LONG_SEEDS } else { SEEDS };
     for first in (0..seeds).step_by(AT_ONCE as usize) {
-        let batch = (first..first + AT_ONCE).map(async |seed| check(seed, run(seed).await));
+        let batch = (first..first + AT_ONCE).map(|seed| {
+            with_enough_time(DEADLINE, async move |deadline| {
+                let (endings, ran) = run(seed, deadline).await;
+                check(seed, &endings, &ran);
+                endings.contains(&Ok(())).then_some(())
+            })
+        });
         futures::future::join_all(batch).await;
     }
 }
 
-fn check(seed: u64, (endings, ran): (Vec<Ending>, Vec<bytes::Bytes>)) {
+fn check(seed: u64, endings: &[Ending], ran: &[bytes::Bytes]) {
     for (request, ending) in endings.iter().enumerate() {
         let key = request.to_string();
         let times = ran.iter().filter(|ran| **ran == key).count();
@@ -93,6 +100,4 @@ fn check(seed: u64, (endings, ran): (Vec<Ending>, Vec<bytes::Bytes>)) {
             "seed {seed}, write {request}: {ending:?}, ran {times} times"
         );
     }
-    let answered = endings.iter().filter(|ending| ending.is_ok()).count();
-    assert!(answered > 0, "seed {seed}: none was answered");
 }

@@ -9,6 +9,7 @@ use keystead_proto::mvccpb::KeyValue;
 
 use crate::fake::framed;
 use crate::member::{Call, Member, Reply, say};
+use crate::time_limit::with_enough_time;
 
 fn header() -> Option<ResponseHeader> {
     Some(ResponseHeader {
@@ -45,20 +46,26 @@ fn item_removed() -> TxnResponse {
     }
 }
 
-#[tokio::test]
-async fn an_item_being_removed_at_the_time_limit_is_not_lost() {
-    let late = Duration::from_millis(300);
+/// Dequeues from a member that confirms the removal only after `limit`.
+async fn dequeue_with_late_removal(limit: Duration) -> Option<Bytes> {
+    let late = limit + Duration::from_millis(200);
     let member = Member::start(move |call: &Call| match &call.method[..] {
         "Range" => items(Some("job")),
         "Txn" => Reply::Late(late, framed(&item_removed())),
         _ => Reply::Silence,
     })
     .await;
-    let queue = member.client().queue("jobs");
-    for limit in [late / 3, Duration::ZERO] {
-        let item = queue.dequeue_within(limit).await.expect("it is answered");
-        assert_eq!(item.as_deref(), Some(&b"job"[..]));
-    }
+    let item = member.client().queue("jobs").dequeue_within(limit).await;
+    let item = item.expect("it is answered");
+    assert_eq!(member.calls("Txn").len(), usize::from(item.is_some()));
+    item
+}
+
+#[tokio::test]
+async fn an_item_being_removed_at_the_time_limit_is_not_lost() {
+    let item = with_enough_time(Duration::from_millis(100), dequeue_with_late_removal).await;
+    assert_eq!(item, "job");
+    assert_eq!(dequeue_with_late_removal(Duration::ZERO).await, Some(item));
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
+use futures::future::try_join_all;
 use keystead_client::{Client, Kind, Loss, SessionState};
 use keystead_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
@@ -14,6 +14,7 @@ use keystead_proto::etcdserverpb::{
 
 use crate::fake::framed;
 use crate::member::{Call, Member, Reply, eventually, say};
+use crate::time_limit::with_enough_time;
 
 const CLUSTER: ResponseHeader = ResponseHeader {
     cluster_id: 1,
@@ -201,21 +202,20 @@ async fn dropping_or_closing_a_session_revokes_its_lease() {
 
 #[tokio::test]
 async fn five_hundred_sessions_share_a_stream() {
-    // Long enough that a busy machine loses no session before its first renewal.
-    let member = member(|call| say(&alive(call, 18, CLUSTER))).await;
-    let client = member.client();
-    let sessions = join_all((0..501).map(|_| client.session(secs(18)))).await;
-    let mut ids: HashSet<i64> = sessions
-        .iter()
-        .map(|session| session.as_ref().expect("granted").lease())
-        .collect();
-    let calls = eventually("a renewal of each", async || {
-        let calls = member.calls("LeaseKeepAlive");
-        let of = |call: &Call| call.read::<LeaseKeepAliveRequest>().id;
-        calls.iter().for_each(|call| {
-            ids.remove(&of(call));
-        });
-        ids.is_empty().then_some(calls)
+    let calls = with_enough_time(secs(6), async |ttl| {
+        let member = member(|call| say(&alive(call, 600, CLUSTER))).await;
+        let client = member.client().with_deadline(secs(60));
+        let sessions = try_join_all((0..501).map(|_| client.session(ttl))).await;
+        let sessions = sessions.expect("granted");
+        for session in &sessions {
+            let is_renewed = eventually("a renewal or the loss", async || {
+                let remaining = session.remaining();
+                (remaining > ttl || remaining.is_zero()).then_some(remaining > ttl)
+            });
+            is_renewed.await.then_some(())?;
+        }
+        // A renewal that is answered late is repeated on a new stream.
+        Some(member.calls("LeaseKeepAlive")).filter(|calls| calls.len() == sessions.len())
     })
     .await;
     let streams: HashSet<usize> = calls.iter().map(|call| call.stream).collect();

@@ -47,10 +47,10 @@ def test_closing_a_loop_with_running_calls_does_not_affect_others(server: keyste
     program = """
         import asyncio, gc, sys, keystead
 
-        with keystead.Client(sys.argv[1]) as client, client.lock("locks/x"):
+        with keystead.Client(sys.argv[1]) as client, client.lock("locks/x", ttl=600):
             for _ in range(3):
                 loop = asyncio.new_event_loop()
-                waits = client.aio.lock("locks/x")
+                waits = client.aio.lock("locks/x", ttl=600)
                 for _ in range(100):
                     loop.create_task(waits.__aenter__())
                 loop.run_until_complete(asyncio.sleep(0.05))
