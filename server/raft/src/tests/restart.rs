@@ -82,10 +82,15 @@ fn the_same_log_gives_the_same_state_after_any_sequence_of_stops_and_kills() {
 #[test]
 fn a_start_after_a_kill_under_load_reads_few_rows() {
     let tmp = tempfile::tempdir().unwrap();
-    let (consensus, _) = start(config(tmp.path()));
+    let (consensus, _) = start(crate::Config {
+        // The deadline of proposals grows with it.
+        election_timeout: super::TIMEOUT,
+        ..config(tmp.path())
+    });
     for part in 0..6 {
         let key = |n| put(&format!("{}", part * 10_000 + n), "v");
-        propose(&consensus, (0..10_000).map(key).collect());
+        let outcomes = propose(&consensus, (0..10_000).map(key).collect());
+        assert_eq!(outcomes.into_iter().find_map(Result::err), None);
     }
     // The checkpoint is not due by time. One that was started during the load becomes durable with the last flush.
     eventually("all is flushed and the index is written down", || {
