@@ -4,7 +4,6 @@
 //! at the lesser of the applied and the synced position. Between flushes, the thread runs steps of physical compaction,
 //! writes checkpoints of the index, and reports how far the log may be purged. Applying entries never waits for this thread.
 
-use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +21,7 @@ use crate::encoding::AppliedState;
 use crate::halt::halt;
 use crate::member_state::{MemberState, Position, position_after};
 use crate::priority::lower_priority;
+use crate::retention::Retention;
 use crate::space::{Alarm, BallastBytes, Space};
 
 /// The shortest time between two flushes, so that a burst of writes is flushed in large batches.
@@ -217,14 +217,11 @@ pub(crate) fn start(
         commands: commands.clone(),
         inbox,
         shared: shared.clone(),
-        retention: Retention {
-            keep_bytes: config.wal_retained_bytes,
-            marks: VecDeque::new(),
-            // Without this, a member that restarts often would never purge its log.
-            purgeable: (context.purge_before.min(flushed), 0),
-            reported: (0, 0),
-            step_bytes: config.wal_segment_bytes,
-        },
+        retention: Retention::new(
+            config.wal_retained_bytes,
+            config.wal_segment_bytes,
+            context.purge_before.min(flushed),
+        ),
         space: Space::new(
             Ballast::of(&config.data_dir),
             context.ballast_bytes.clone(),
@@ -547,104 +544,4 @@ pub(crate) fn io_result<T>(result: Result<T, FlushError>) -> io::Result<T> {
             FlushError::Full => io::Error::new(io::ErrorKind::StorageFull, error),
             other => io::Error::other(other),
         })
-}
-
-/// Decides how far to purge the log. It keeps the newest bytes for slow followers, and everything that is not flushed.
-struct Retention {
-    keep_bytes: u64,
-    /// Flushed positions, each with the log's total bytes at that time; oldest first.
-    marks: VecDeque<(Position, u64)>,
-    /// The newest mark that is outside the retained bytes.
-    purgeable: (Position, u64),
-    /// The last position that was reported as purgeable.
-    reported: (Position, u64),
-    /// The size of a log segment. Reporting is worthwhile once this many bytes can be purged.
-    step_bytes: u64,
-}
-
-impl Retention {
-    /// The smallest number of entries worth a purge, because a purge costs a log record and several messages inside
-    /// openraft.
-    const STEP: Position = 256;
-
-    /// Returns the position up to which to purge. It advances only in steps that are worth a purge.
-    fn purgeable(&mut self, flushed: Position, log_bytes: u64) -> Position {
-        self.marks.push_back((flushed, log_bytes));
-        while let Some(&(position, at)) = self.marks.front()
-            && log_bytes - at >= self.keep_bytes
-        {
-            self.purgeable = (position, at);
-            self.marks.pop_front();
-        }
-        let (position, at) = self.purgeable;
-        if position - self.reported.0 >= Self::STEP || at - self.reported.1 >= self.step_bytes {
-            self.reported = self.purgeable;
-        }
-        self.reported.0
-    }
-
-    /// Like `purgeable`, for a full disk: purges everything that the store has.
-    fn all(&mut self, flushed: Position, log_bytes: u64) -> Position {
-        self.marks.clear();
-        self.purgeable = (flushed, log_bytes);
-        self.reported = self.purgeable;
-        flushed
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_newest_bytes_of_the_log_are_retained_for_slow_followers() {
-        let mut retention = Retention {
-            keep_bytes: 100,
-            marks: VecDeque::new(),
-            purgeable: (3, 0),
-            reported: (3, 0),
-            step_bytes: 1,
-        };
-        let steps = [
-            (5, 40, 3),
-            (9, 90, 3),
-            (20, 139, 3),
-            (21, 140, 5),
-            (30, 400, 21),
-            (31, 401, 21),
-        ];
-        for (flushed, log_bytes, expected) in steps {
-            assert_eq!(
-                retention.purgeable(flushed, log_bytes),
-                expected,
-                "at {flushed}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_purge_waits_for_many_entries_or_a_segment_unless_the_disk_is_full() {
-        let mut retention = Retention {
-            keep_bytes: 0,
-            marks: VecDeque::new(),
-            purgeable: (0, 0),
-            reported: (0, 0),
-            step_bytes: 1000,
-        };
-        let steps = [
-            (255, 10, 0),
-            (256, 20, 256),
-            (300, 1019, 256),
-            (301, 1020, 301),
-        ];
-        for (flushed, log_bytes, expected) in steps {
-            assert_eq!(
-                retention.purgeable(flushed, log_bytes),
-                expected,
-                "at {flushed}"
-            );
-        }
-        assert_eq!(retention.all(302, 1021), 302);
-        assert_eq!(retention.purgeable(303, 1022), 302);
-    }
 }

@@ -59,6 +59,7 @@ mod raft_handle;
 mod reads;
 mod replies;
 mod restored_dir;
+mod retention;
 mod runtime;
 #[cfg(feature = "simulation")]
 pub mod simulation;

@@ -6,6 +6,7 @@
 mod answers;
 mod connection_limit;
 mod hash;
+mod listener;
 mod snapshot;
 
 use std::io;
@@ -19,18 +20,15 @@ use keystead_proto::peer::{
     self, Answer, Append, Ask, Ballot, Forward, Hello, Line, Nothing, ReadIndex, Reason, Refused,
     Roster, Transfer, Welcome, answer, ask,
 };
-use keystead_tls::Socket as Unpolled;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use prost::Message as _;
 use tokio::io::ReadHalf;
-use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Shared;
-use super::encryption::Accepted;
 use super::frame::{self, FrameReader};
 use super::handshake::{refusal, send, welcome};
 use super::socket::Socket;
@@ -61,89 +59,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 use answers::DEFERRED_ANSWER_DELAY;
 use connection_limit::{ConnectionLimit, ConnectionPermit};
+pub use listener::PeerListener;
+use listener::Port;
 pub(super) use snapshot::PartialSnapshot;
-
-/// A listener for connections of other members.
-#[derive(Debug)]
-pub enum PeerListener {
-    /// A TCP port in non-blocking mode.
-    Tcp(std::net::TcpListener),
-    /// A Unix socket in non-blocking mode.
-    Unix(std::os::unix::net::UnixListener),
-    /// A listener for TLS connections.
-    Encrypted {
-        /// The listener itself.
-        listener: Box<PeerListener>,
-        /// Whether plain connections are accepted too.
-        may_be_plain: bool,
-    },
-    /// A port of the simulated host.
-    #[cfg(feature = "simulation")]
-    Simulated(u16),
-}
-
-/// A [`PeerListener`] that is registered with the core's runtime.
-enum Port {
-    Tcp(TcpListener),
-    Unix(UnixListener),
-    Encrypted {
-        port: Box<Port>,
-        may_be_plain: bool,
-    },
-    #[cfg(feature = "simulation")]
-    Simulated(turmoil::net::TcpListener),
-}
-
-impl Port {
-    async fn of(listener: PeerListener) -> io::Result<Self> {
-        Ok(match listener {
-            PeerListener::Tcp(listener) => Self::Tcp(TcpListener::from_std(listener)?),
-            PeerListener::Unix(listener) => Self::Unix(UnixListener::from_std(listener)?),
-            PeerListener::Encrypted {
-                listener,
-                may_be_plain,
-            } => Self::Encrypted {
-                port: Box::new(Box::pin(Self::of(*listener)).await?),
-                may_be_plain,
-            },
-            #[cfg(feature = "simulation")]
-            PeerListener::Simulated(port) => {
-                let any = std::net::Ipv4Addr::UNSPECIFIED;
-                Self::Simulated(turmoil::net::TcpListener::bind((any, port)).await?)
-            }
-        })
-    }
-
-    async fn accept(&self) -> io::Result<Accepted> {
-        match self {
-            Self::Tcp(listener) => Ok(Accepted::Plain(Box::new(accept_tcp(listener).await?))),
-            Self::Unix(listener) => Ok(Accepted::Plain(Box::new(listener.accept().await?.0))),
-            Self::Encrypted { port, may_be_plain } => {
-                let socket = match &**port {
-                    Self::Tcp(listener) => Unpolled::Tcp(accept_tcp(listener).await?.into_std()?),
-                    Self::Unix(listener) => Unpolled::Unix(listener.accept().await?.0.into_std()?),
-                    _ => return Err(io::ErrorKind::Unsupported.into()),
-                };
-                Ok(Accepted::Encrypted {
-                    socket,
-                    may_be_plain: *may_be_plain,
-                })
-            }
-            #[cfg(feature = "simulation")]
-            Self::Simulated(listener) => {
-                let (stream, _) = listener.accept().await?;
-                let socket = crate::simulation::faulty_connection::FaultyConnection::over(stream)?;
-                Ok(Accepted::Plain(Box::new(socket)))
-            }
-        }
-    }
-}
-
-async fn accept_tcp(listener: &TcpListener) -> io::Result<TcpStream> {
-    let (socket, _) = listener.accept().await?;
-    socket.set_nodelay(true)?;
-    Ok(socket)
-}
 
 /// The parts of this member that answer other members.
 pub(crate) struct ServerContext {
