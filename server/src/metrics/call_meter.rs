@@ -1,7 +1,6 @@
 //! Counts single calls. A call has a [`CallMeter`] from its first header to its end. Counting costs a
 //! few plain stores and one reading of the clock. Slow calls are logged when they end.
 
-use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,10 +23,6 @@ pub struct ClientMeter {
     remote: Option<SocketAddr>,
     warn_after: WarnAfter,
     traces: Option<Traces>,
-    /// The number of open calls.
-    open: Cell<usize>,
-    /// Whether anything was sent since the last [`ClientMeter::take_sent`].
-    sent: Cell<bool>,
 }
 
 impl ClientMeter {
@@ -42,19 +37,7 @@ impl ClientMeter {
             remote,
             warn_after,
             traces,
-            open: Cell::new(0),
-            sent: Cell::new(false),
         })
-    }
-
-    /// Whether the client is waiting for an answer.
-    pub(crate) fn has_calls(&self) -> bool {
-        self.open.get() > 0
-    }
-
-    /// Whether a message or the end of a call was sent since the last call of this function.
-    pub(crate) fn take_sent(&self) -> bool {
-        self.sent.take()
     }
 
     /// Starts to count a call that arrived at `began`. As in etcd, calls of unknown methods are not
@@ -68,7 +51,6 @@ impl ClientMeter {
         let method = self.calls.paths.iter().position(|known| known == path);
         let counted = method.map(|method| {
             self.calls.methods[method].started.add(1);
-            self.open.set(self.open.get() + 1);
             Counted {
                 client: self.clone(),
                 method,
@@ -142,7 +124,6 @@ impl CallMeter {
             let (messages, bytes) = measure(framed);
             client.calls.methods[*method].sent.add(messages);
             client.calls.sent_bytes.add(bytes);
-            client.sent.set(true);
         }
     }
 
@@ -161,15 +142,11 @@ impl Counted {
             calls,
             remote,
             warn_after,
-            open,
-            sent,
             ..
         } = &*self.client;
         if let Some(span) = self.span {
             span.end(code);
         }
-        open.set(open.get() - 1);
-        sent.set(true);
         let counts = &calls.methods[self.method];
         counts.handled[code as usize].add(1);
         let took = self.began.elapsed();

@@ -241,7 +241,7 @@ impl<H: Handler> Served<H> {
         }
         let now = std::time::Instant::now();
         for _ in 0..pings {
-            let (has_calls, was_sent) = (self.meter.has_calls(), self.meter.take_sent());
+            let (has_calls, was_sent) = (self.http.has_streams(), self.write_buffer.take_sent());
             if self.ping_limit.is_exceeded(now, has_calls, was_sent) {
                 self.write_buffer.explain_goaway(TOO_MANY_PINGS);
                 self.http.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);

@@ -10,6 +10,7 @@ mod backlog;
 mod call;
 mod connection;
 mod deframer;
+mod frame_counter;
 pub mod grpc;
 mod gzip;
 mod http1;

@@ -1,8 +1,6 @@
 //! Limits how often a client may ping (`--grpc-keepalive-min-time`), with grpc-go's rules. A client
 //! that pings too soon three times loses its connection with the reason `too_many_pings`, and will
 //! ping less often on the next one.
-//!
-//! h2 answers pings without reporting them, so [`PingCounter`] counts them in the incoming bytes.
 
 use std::time::{Duration, Instant};
 
@@ -13,12 +11,6 @@ pub(super) const TOO_MANY_PINGS: &[u8] = b"too_many_pings";
 const MAX_STRIKES: u32 = 2;
 /// The shortest time between two pings of a client without open calls. It has no reason to ping.
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 60 * 60);
-
-/// The length of HTTP/2's connection preface, which is not a frame.
-const PREFACE_BYTES: usize = 24;
-const HEAD_BYTES: usize = 9;
-const PING: u8 = 6;
-const ACK: u8 = 1;
 
 /// Tracks a client's pings.
 pub(super) struct PingLimit {
@@ -37,8 +29,8 @@ impl PingLimit {
     }
 
     /// Notes a ping and returns true if the client must be disconnected. `has_calls` says whether
-    /// the client has open calls. `was_sent` says whether it was sent headers or messages since its
-    /// last ping, which permits another ping.
+    /// the client has open calls. `was_sent` says whether it was sent a frame of headers or data since
+    /// its last ping. Each such frame permits a ping, with which gRPC clients measure the bandwidth.
     pub(super) fn is_exceeded(&mut self, now: Instant, has_calls: bool, was_sent: bool) -> bool {
         let last = self.last.replace(now);
         if was_sent {
@@ -56,77 +48,9 @@ impl PingLimit {
     }
 }
 
-/// Counts the pings among the frames that a client sends.
-#[derive(Default)]
-pub(super) struct PingCounter {
-    /// How many bytes of the current frame or preface are still to be skipped.
-    to_skip: usize,
-    /// The part of the next frame's header that has arrived.
-    head: Vec<u8>,
-    began: bool,
-    pings: u32,
-}
-
-impl PingCounter {
-    /// Returns the number of pings since the last call.
-    pub(super) fn take(&mut self) -> u32 {
-        std::mem::take(&mut self.pings)
-    }
-
-    /// Reads the next bytes from the client.
-    pub(super) fn read(&mut self, mut bytes: &[u8]) {
-        if !self.began && !bytes.is_empty() {
-            (self.began, self.to_skip) = (true, PREFACE_BYTES);
-        }
-        loop {
-            let skipped = self.to_skip.min(bytes.len());
-            self.to_skip -= skipped;
-            bytes = &bytes[skipped..];
-            if bytes.is_empty() {
-                return;
-            }
-            let missing = HEAD_BYTES - self.head.len();
-            let (head, rest) = bytes.split_at(missing.min(bytes.len()));
-            self.head.extend_from_slice(head);
-            bytes = rest;
-            if let [high, middle, low, kind, flags, ..] = self.head[..]
-                && self.head.len() == HEAD_BYTES
-            {
-                self.to_skip = u32::from_be_bytes([0, high, middle, low]) as usize;
-                self.pings += u32::from(kind == PING && flags & ACK == 0);
-                self.head.clear();
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn pings_are_counted_however_the_frames_are_split() {
-        let frame = |kind, flags, payload: usize| {
-            let mut frame = vec![0, 0, payload as u8, kind, flags, 0, 0, 0, 1];
-            frame.resize(HEAD_BYTES + payload, PING);
-            frame
-        };
-        let bytes = [
-            vec![0; PREFACE_BYTES],
-            frame(4, 0, 0),
-            frame(PING, 0, 8),
-            frame(0, 1, 200),
-            frame(PING, ACK, 8),
-            frame(PING, 0, 8),
-        ]
-        .concat();
-        for step in 1..=bytes.len() {
-            let mut counter = PingCounter::default();
-            bytes.chunks(step).for_each(|some| counter.read(some));
-            assert_eq!(counter.take(), 2, "cut every {step} bytes");
-            assert_eq!(counter.take(), 0);
-        }
-    }
 
     #[test]
     fn three_early_pings_are_too_many_unless_something_was_sent_between() {

@@ -13,7 +13,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::ping_limit::PingCounter;
+use super::frame_counter::FrameCounter;
 use super::socket::ClientSocket;
 
 /// The most bytes that are held back, enough for the largest usual frames. If a round writes more,
@@ -34,7 +34,8 @@ struct Socket {
     held: Vec<u8>,
     sent: usize,
     holding: bool,
-    pings: PingCounter,
+    pings: FrameCounter,
+    answers: FrameCounter,
     /// The reason to send when the connection is closed.
     reason: Option<&'static [u8]>,
 }
@@ -46,7 +47,8 @@ pub(super) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, WriteBuff
         held: Vec::new(),
         sent: 0,
         holding: false,
-        pings: PingCounter::default(),
+        pings: FrameCounter::pings(),
+        answers: FrameCounter::answers(),
         reason: None,
     }));
     (BufferedSocket(socket.clone()), WriteBuffer(socket))
@@ -59,8 +61,13 @@ impl WriteBuffer {
     }
 
     /// Returns the number of the client's pings since the last call.
-    pub(super) fn take_pings(&self) -> u32 {
+    pub(super) fn take_pings(&self) -> u64 {
         self.0.borrow_mut().pings.take()
+    }
+
+    /// Whether headers or data were written since the last call.
+    pub(super) fn take_sent(&self) -> bool {
+        self.0.borrow_mut().answers.take() > 0
     }
 
     /// Sets the reason for the GOAWAY frame that closes the connection.
@@ -136,6 +143,7 @@ impl AsyncWrite for BufferedSocket {
         }
         let taken = &bytes[..bytes.len().min(HELD_BYTES)];
         socket.held.extend_from_slice(taken);
+        socket.answers.read(taken);
         Poll::Ready(Ok(taken.len()))
     }
 

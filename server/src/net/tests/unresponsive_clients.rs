@@ -126,3 +126,32 @@ async fn a_client_that_pings_too_often_is_told_so_and_disconnected() {
     assert_eq!(error.reason(), Some(Reason::ENHANCE_YOUR_CALM));
     assert!(format!("{error:?}").contains("too_many_pings"), "{error:?}");
 }
+
+#[tokio::test]
+async fn a_client_may_ping_between_the_parts_of_a_large_answer() {
+    const WINDOW_BYTES: usize = 64 << 10;
+    let port = Port::open();
+    let socket = TcpStream::connect(port.address).await.expect("it listens");
+    socket.set_nodelay(true).expect("a TCP socket");
+    let handshake = Builder::new().handshake(socket).await;
+    let (client, mut connection) = handshake.expect("it speaks HTTP/2");
+    let mut pings = connection.ping_pong().expect("asked once");
+    tokio::spawn(connection);
+    let (response, mut stream) = Client(client).open(request("/t/Big", &[GRPC])).await;
+    stream.send_data(framed(b""), true).expect("it is sent");
+    let mut body = response.await.expect("headers").into_body();
+    let (mut received, mut pinged_at) = (0, 0);
+    while let Some(part) = body.data().await {
+        let length = part.expect("the connection stays open").len();
+        received += length;
+        body.flow_control()
+            .release_capacity(length)
+            .expect("it was received");
+        // More than one window has arrived, so the server has written since the last ping.
+        if received - pinged_at > WINDOW_BYTES {
+            pings.ping(Ping::opaque()).await.expect("it is answered");
+            pinged_at = received;
+        }
+    }
+    assert!(received > BIG_BYTES);
+}
