@@ -87,7 +87,8 @@ impl Handshakes {
         }
     }
 
-    /// Starts a handshake, which dropping the set cancels. Not `async`, or every calling crate would compile the task.
+    /// Starts a handshake. Dropping the returned set cancels it. If this function were `async`, every calling crate
+    /// would compile the task.
     fn spawn(&self, socket: Socket, may_be_plain: bool) -> JoinSet<io::Result<AcceptedSocket>> {
         let acceptor = self.acceptor.clone();
         let handshake = async move {

@@ -1,4 +1,5 @@
-//! Decides at a start whether the member resumes, joins or founds a cluster, and asks the other members if it is new.
+//! Decides at a start whether the member resumes, joins or creates a cluster. A new member also asks the others for
+//! their member list.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@
 mod config;
 mod discovery;
 mod identify;
-mod identity;
+mod ids;
 pub mod peer_urls;
 mod plan;
 mod self_signed;
@@ -15,6 +15,6 @@ mod self_signed;
 pub use config::{Config, Discovery, Registry, RegistryEndpoint, SrvRecords};
 pub use discovery::{DiscoveryError, RegistryError};
 pub use identify::identify;
-pub use identity::added_member_id;
+pub use ids::added_member_id;
 pub use plan::{Bootstrap, BootstrapError, plan};
 pub use self_signed::SelfSigned;

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::config::{Config, Discovery};
 use crate::discovery::{self, DiscoveryError};
-use crate::{identity, peer_urls};
+use crate::{ids, peer_urls};
 
 /// Why the cluster of a new member could not be determined.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -133,7 +133,7 @@ pub fn plan(
     }
     let named = initial_cluster(config, interrupted)?;
     let initial_member = |(name, peer_urls): (&String, &Vec<String>)| Member {
-        id: identity::member_id(peer_urls, &config.cluster_token),
+        id: ids::member_id(peer_urls, &config.cluster_token),
         // With DNS discovery each member numbers the others differently. Leave the names out,
         // because all initial members must start with the same member list.
         name: match &config.discovery {
@@ -151,8 +151,8 @@ pub fn plan(
         .collect();
     Ok(Bootstrap {
         identity: Identity {
-            cluster_id: identity::cluster_id(&ids),
-            member_id: identity::member_id(&named[&config.name], &config.cluster_token),
+            cluster_id: ids::cluster_id(&ids),
+            member_id: ids::member_id(&named[&config.name], &config.cluster_token),
         },
         initial_members,
     })

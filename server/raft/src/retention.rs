@@ -22,7 +22,7 @@ impl Retention {
     /// openraft.
     const STEP: Position = 256;
 
-    /// The log before `purgeable` may be purged already. Without that, a member that restarts often would never purge.
+    /// Entries before `purgeable` may be purged at once. Otherwise a member that restarts often would never purge.
     pub(crate) fn new(keep_bytes: u64, step_bytes: u64, purgeable: Position) -> Self {
         Self {
             keep_bytes,

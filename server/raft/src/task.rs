@@ -1,4 +1,4 @@
-//! Starts tasks. tokio compiles some hundred functions for each type of task, so all tasks with the same result have one type.
+//! Starts tasks. tokio compiles hundreds of functions for each type of task, so all tasks with the same result have one type.
 
 use futures::future::BoxFuture;
 use tokio::task::JoinHandle;

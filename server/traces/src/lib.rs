@@ -15,7 +15,7 @@ use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span};
 use tokio::runtime::{Builder, Runtime};
 use tonic::Code;
 
-/// Where traces go and how many, as in etcd's `--distributed-tracing-*`.
+/// The collector and the sampling rate, as in etcd's `--distributed-tracing-*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The host and port of the collector, which takes OTLP over gRPC without TLS.

@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 
 use super::registry_client::RegistryClient;
 use crate::config::{Config, Registry};
-use crate::{identity, peer_urls};
+use crate::{ids, peer_urls};
 
 /// The pause after a failed attempt. The next one uses the next endpoint.
 const RETRY: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ struct Registration {
 impl Registration {
     fn new(config: &Config) -> Self {
         let token = &config.cluster_token;
-        let id = identity::member_id(&config.advertise_peer_urls, token);
+        let id = ids::member_id(&config.advertise_peer_urls, token);
         let urls = config.advertise_peer_urls.iter();
         let entries: Vec<_> = urls.map(|url| format!("{}={url}", config.name)).collect();
         Self {

@@ -14,6 +14,7 @@ use super::encryption::PeerTls;
 use super::frame::{self, FrameReader};
 use super::handshake::{HandshakeError, handshake};
 use crate::data_dir::Identity;
+use crate::task::boxed;
 
 /// The member list of a cluster, as one member knows it.
 #[derive(Debug, Clone, PartialEq)]
@@ -43,12 +44,12 @@ pub fn ask_for_members(
         let mut asked = JoinSet::new();
         for url in urls {
             let tls = tls.cloned();
-            asked.spawn(async move {
+            asked.spawn(boxed(async move {
                 let answer = ask(&url, tls.as_ref()).await;
                 answer.inspect_err(
                     |error| tracing::debug!(url, %error, "a peer did not send the member list"),
                 )
-            });
+            }));
         }
         while let Some(answer) = asked.join_next().await {
             let Ok(Ok(roster)) = answer else { continue };

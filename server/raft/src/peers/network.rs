@@ -26,6 +26,7 @@ use super::{PeerConnections, Peers, snapshot_send};
 use crate::encoding;
 use crate::node::Node;
 use crate::snapshot::{Snapshot, SnapshotData};
+use crate::task::boxed;
 use crate::type_config::{LogId, TypeConfig, Vote};
 
 /// openraft's client for one member.
@@ -202,7 +203,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let sending = snapshot_send::send(self.peers.shared.clone(), self.target, vote, snapshot);
         let sending = async move { metrics.sent_snapshots.measure(sending).await };
         // Aborts the transfer if openraft cancels this call.
-        let mut sending = AbortOnDrop(self.peers.runtime.spawn(sending));
+        let mut sending = AbortOnDrop(self.peers.runtime.spawn(boxed(sending)));
         let sent = tokio::select! {
             sent = &mut sending.0 => sent,
             closed = cancel => return Err(closed.into()),

@@ -83,7 +83,7 @@ fn the_same_log_gives_the_same_state_after_any_sequence_of_stops_and_kills() {
 fn a_start_after_a_kill_under_load_reads_few_rows() {
     let tmp = tempfile::tempdir().unwrap();
     let (consensus, _) = start(crate::Config {
-        // The deadline of proposals grows with it.
+        // A longer election timeout lengthens the deadline of proposals.
         election_timeout: super::TIMEOUT,
         ..config(tmp.path())
     });
