@@ -215,7 +215,7 @@ mod tests {
                 Ok(())
             });
             let mut asked = 0;
-            let answer = request.wait(None, || {
+            let answer = request.wait(Some(Duration::from_secs(60)), || {
                 asked += 1;
                 if asked == 2 {
                     end.notify_one();

@@ -251,7 +251,7 @@ async fn a_write_that_times_out_after_it_was_sent_has_an_unknown_outcome() {
 
 #[tokio::test]
 async fn a_write_refused_until_the_deadline_fails_with_the_refusal() {
-    let error = with_enough_time(Duration::from_millis(400), async |deadline| {
+    let error = with_enough_time(Duration::from_secs(1), async |deadline| {
         let refusal = Act::Refuse(2, "etcdserver: too many requests");
         let fake = Fake::start(vec![refusal; 1000]).await;
         let client = Client::lazy(fake.options()).expect("the URL is valid");
@@ -260,8 +260,11 @@ async fn a_write_refused_until_the_deadline_fails_with_the_refusal() {
         // The client pauses between attempts.
         let attempts = fake.requests();
         assert!(attempts as u128 <= deadline.as_millis() / 20, "{attempts}");
-        // If the deadline passes during an attempt, its outcome is unknown.
-        (attempts > 1 && error.outcome != Outcome::Unknown).then_some(error)
+        // The deadline may also pass during an attempt.
+        if attempts < 2 || error.kind == Kind::DeadlineExceeded {
+            return Err(format!("{error:?} after {attempts} attempts"));
+        }
+        Ok(error)
     })
     .await;
     assert_eq!(

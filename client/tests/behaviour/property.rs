@@ -78,7 +78,8 @@ async fn no_write_runs_twice_and_every_outcome_is_correct() {
             with_enough_time(DEADLINE, async move |deadline| {
                 let (endings, ran) = run(seed, deadline).await;
                 check(seed, &endings, &ran);
-                endings.contains(&Ok(())).then_some(())
+                let answered = endings.into_iter().find_map(Result::ok);
+                answered.ok_or(format!("seed {seed}: no write was answered"))
             })
         });
         futures::future::join_all(batch).await;

@@ -47,7 +47,7 @@ fn item_removed() -> TxnResponse {
 }
 
 /// Dequeues from a member that confirms the removal only after `limit`.
-async fn dequeue_with_late_removal(limit: Duration) -> Option<Bytes> {
+async fn dequeue_with_late_removal(limit: Duration) -> Result<Bytes, String> {
     let late = limit + Duration::from_millis(200);
     let member = Member::start(move |call: &Call| match &call.method[..] {
         "Range" => items(Some("job")),
@@ -58,14 +58,14 @@ async fn dequeue_with_late_removal(limit: Duration) -> Option<Bytes> {
     let item = member.client().queue("jobs").dequeue_within(limit).await;
     let item = item.expect("it is answered");
     assert_eq!(member.calls("Txn").len(), usize::from(item.is_some()));
-    item
+    item.ok_or("the queue was not read".to_owned())
 }
 
 #[tokio::test]
 async fn an_item_being_removed_at_the_time_limit_is_not_lost() {
-    let item = with_enough_time(Duration::from_millis(100), dequeue_with_late_removal).await;
+    let item = with_enough_time(Duration::from_millis(250), dequeue_with_late_removal).await;
     assert_eq!(item, "job");
-    assert_eq!(dequeue_with_late_removal(Duration::ZERO).await, Some(item));
+    assert_eq!(dequeue_with_late_removal(Duration::ZERO).await, Ok(item));
 }
 
 #[tokio::test]

@@ -212,10 +212,16 @@ async fn five_hundred_sessions_share_a_stream() {
                 let remaining = session.remaining();
                 (remaining > ttl || remaining.is_zero()).then_some(remaining > ttl)
             });
-            is_renewed.await.then_some(())?;
+            if !is_renewed.await {
+                return Err("a session was lost".to_owned());
+            }
         }
         // A renewal that is answered late is repeated on a new stream.
-        Some(member.calls("LeaseKeepAlive")).filter(|calls| calls.len() == sessions.len())
+        let calls = member.calls("LeaseKeepAlive");
+        if calls.len() > sessions.len() {
+            return Err("a renewal was repeated".to_owned());
+        }
+        Ok(calls)
     })
     .await;
     let streams: HashSet<usize> = calls.iter().map(|call| call.stream).collect();

@@ -1,20 +1,22 @@
-//! For tests in which one thing must happen before a time limit, and the limit must then pass.
+//! Repeats a test with a longer time limit if the limit passed before the test reached its situation.
 
 use std::time::Duration;
 
-/// How often the limit is doubled before the test fails.
-const DOUBLINGS: u32 = 6;
+/// How many times the limit is doubled before the test fails.
+const DOUBLINGS: u32 = 4;
 
-/// Runs `attempt` with the limit `first`. If it returns `None`, because the machine was too slow to reach the situation
-/// under test, runs it again with twice the limit. An attempt that sees a broken rule must panic.
+/// Runs `attempt` with `limit`, and after an error again with twice the limit. An attempt must return an error only for
+/// a result that is correct on a slow machine, and panic for a wrong one.
 pub async fn with_enough_time<T>(
-    first: Duration,
-    attempt: impl AsyncFn(Duration) -> Option<T>,
+    mut limit: Duration,
+    attempt: impl AsyncFn(Duration) -> Result<T, String>,
 ) -> T {
-    for doublings in 0..=DOUBLINGS {
-        if let Some(result) = attempt(first * (1 << doublings)).await {
-            return result;
+    for _ in 0..DOUBLINGS {
+        match attempt(limit).await {
+            Ok(result) => return result,
+            Err(_) => limit *= 2,
         }
     }
-    panic!("no time limit was long enough");
+    let last = attempt(limit).await;
+    last.unwrap_or_else(|reason| panic!("with a limit of {limit:?}: {reason}"))
 }
