@@ -73,7 +73,7 @@ impl Dns {
         let records = answer.answers().iter();
         let mut found: Vec<_> = records
             .filter_map(|record| match &record.data {
-                RData::SRV(srv) => Some((srv.priority, srv.target.to_utf8(), srv.port)),
+                RData::SRV(srv) => Some((srv.priority, srv.target.to_ascii(), srv.port)),
                 _ => None,
             })
             .collect();

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
-use keystead_client::{Client, ConnectOptions, Kind, Outcome};
+use keystead_client::{Client, ConnectOptions, Kind, Outcome, look_up_endpoints};
 use keystead_proto::etcdserverpb::{
     Member as ListedMember, MemberListResponse, PutResponse, ResponseHeader,
 };
@@ -21,10 +21,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const TYPE_SRV: u16 = 33;
 const HEAD_BYTES: usize = 12;
 
-/// A DNS server with SRV records. Each name has a list of ports on 127.0.0.1.
+/// The hosts and ports of each name.
+type Records = HashMap<String, Vec<(&'static str, u16)>>;
+
+/// A DNS server with SRV records.
 struct Dns {
     address: SocketAddr,
-    records: Arc<Mutex<HashMap<String, Vec<u16>>>>,
+    records: Arc<Mutex<Records>>,
     serving: AbortHandle,
 }
 
@@ -36,7 +39,7 @@ impl Dns {
     async fn that_answers_after(delay: Duration) -> Dns {
         let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
         let address = socket.local_addr().expect("it is bound");
-        let records = Arc::new(Mutex::new(HashMap::<String, Vec<u16>>::new()));
+        let records = Arc::new(Mutex::new(Records::new()));
         let known = records.clone();
         let serving = tokio::spawn(async move {
             let mut packet = [0; 1500];
@@ -63,12 +66,16 @@ impl Dns {
 
     /// Replaces the records of `name`.
     fn set(&self, name: &str, members: &[&Fake]) {
-        let ports = members.iter().map(|fake| fake.address().port()).collect();
+        let ports = members.iter().map(|fake| fake.address().port());
+        self.set_targets(name, ports.map(|port| ("127.0.0.1", port)).collect());
+    }
+
+    fn set_targets(&self, name: &str, targets: Vec<(&'static str, u16)>) {
         let mut records = self
             .records
             .lock()
             .expect("no thread panicked while it held the lock");
-        records.insert(name.to_owned(), ports);
+        records.insert(name.to_owned(), targets);
     }
 
     fn options(&self, endpoint: &str) -> ConnectOptions {
@@ -87,7 +94,7 @@ impl Drop for Dns {
 }
 
 /// The response to a query with one question (RFC 1035, section 4; SRV records: RFC 2782).
-fn answer(query: &[u8], records: &HashMap<String, Vec<u16>>) -> Vec<u8> {
+fn answer(query: &[u8], records: &Records) -> Vec<u8> {
     let mut name = Vec::new();
     let mut at = HEAD_BYTES;
     while query[at] > 0 {
@@ -97,22 +104,26 @@ fn answer(query: &[u8], records: &HashMap<String, Vec<u16>>) -> Vec<u8> {
     }
     let question = &query[HEAD_BYTES..at + 5];
     let of_srv = question[question.len() - 4..][..2] == TYPE_SRV.to_be_bytes();
-    let ports = records.get(&name.join(".")).filter(|_| of_srv);
+    let targets = records.get(&name.join(".")).filter(|_| of_srv);
     let mut packet = query[..2].to_vec();
     // An authoritative response; NXDOMAIN when there are no records.
-    packet.put_u16(if ports.is_some() { 0x8580 } else { 0x8583 });
+    packet.put_u16(if targets.is_some() { 0x8580 } else { 0x8583 });
     packet.put_u16(1);
-    packet.put_u16(ports.map_or(0, |ports| ports.len() as u16));
+    packet.put_u16(targets.map_or(0, |targets| targets.len() as u16));
     packet.put_u32(0);
     packet.extend_from_slice(question);
-    for &port in ports.into_iter().flatten() {
-        let target = b"\x03127\x010\x010\x011\0";
+    for &(host, port) in targets.into_iter().flatten() {
+        let mut target = Vec::new();
+        for label in host.split('.').chain([""]) {
+            target.push(label.len() as u8);
+            target.extend_from_slice(label.as_bytes());
+        }
         // A pointer to the name in the question.
         packet.put_u16(0xC000 | HEAD_BYTES as u16);
         for field in [TYPE_SRV, 1, 0, 0, 6 + target.len() as u16, 0, 0, port] {
             packet.put_u16(field);
         }
-        packet.extend_from_slice(target);
+        packet.extend_from_slice(&target);
     }
     packet
 }
@@ -163,6 +174,17 @@ async fn a_service_name_selects_one_of_several_clusters_in_a_domain() {
     let client = Client::lazy(dns.options("srv://test/green")).expect("the endpoint is valid");
     put(&client, "k").await;
     assert_eq!((blue.requests(), green.requests()), (0, 1));
+}
+
+/// The system's resolver and certificates know such a name only in this form.
+#[tokio::test]
+async fn an_international_host_name_stays_in_punycode() {
+    let dns = Dns::start().await;
+    let target = ("etcd.xn--mnchen-3ya.test", 2379);
+    dns.set_targets("_etcd-client._tcp.test", vec![target]);
+    let found = look_up_endpoints(&dns.options("srv://test")).await;
+    let found = found.expect("it is found");
+    assert_eq!(found, ["http://etcd.xn--mnchen-3ya.test:2379"]);
 }
 
 #[tokio::test]
