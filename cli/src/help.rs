@@ -1,4 +1,4 @@
-//! What `keystead` answers to arguments that it does not run: help, and errors that suggest the nearest command.
+//! What `keystead` answers to arguments that it does not run: help, and errors that suggest the nearest command or option.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -26,7 +26,9 @@ pub fn refuse(program: &'static str, args: &[OsString], mut error: clap::Error) 
             error = help.unwrap_or(error);
         }
         ErrorKind::MissingSubcommand => return print_group(program, &error),
-        ErrorKind::InvalidSubcommand => suggest(program, args, &mut error),
+        ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument => {
+            suggest(program, args, &mut error)
+        }
         _ => {}
     }
     // Printing fails only if the output is closed.
@@ -89,27 +91,41 @@ fn plain_switch(arg: Arg) -> Arg {
     }
 }
 
-/// Adds the nearest command to the error. Clap itself finds none for short names such as `gte`.
+/// Adds the nearest command or option to the error. Clap itself finds none for short names such as `gte` or `--tyr`.
 fn suggest(program: &'static str, args: &[OsString], error: &mut clap::Error) {
-    let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand) else {
+    let unknown = error.get(ContextKind::InvalidSubcommand);
+    let Some(ContextValue::String(unknown)) = unknown.or(error.get(ContextKind::InvalidArg)) else {
         return;
     };
     let definition = definition(program);
     let before = args.iter().take_while(|arg| *arg != unknown.as_str());
-    let group = before.fold(&definition, |group, arg| {
-        group.find_subcommand(arg).unwrap_or(group)
+    let command = before.fold(&definition, |command, arg| {
+        command.find_subcommand(arg).unwrap_or(command)
     });
-    let names = group.get_subcommands().map(Command::get_name);
+    if error.kind() == ErrorKind::InvalidSubcommand {
+        if let Some(name) = nearest_command(command, unknown) {
+            let suggestion = ContextValue::Strings(vec![name.to_owned()]);
+            error.insert(ContextKind::SuggestedSubcommand, suggestion);
+        }
+    } else if error.get(ContextKind::SuggestedArg).is_none()
+        && let Some(unknown) = unknown.strip_prefix("--")
+        && let Some(name) = nearest(unknown, command.get_arguments().filter_map(Arg::get_long))
+    {
+        let suggestion = ContextValue::String(format!("--{name}"));
+        error.insert(ContextKind::SuggestedArg, suggestion);
+        // Clap's advice to pass the word as a value.
+        error.remove(ContextKind::Suggested);
+    }
+}
+
+fn nearest_command<'a>(group: &'a Command, unknown: &str) -> Option<&'a str> {
     let synonym = SYNONYMS
         .iter()
-        .find(|(word, name)| word == unknown && group.find_subcommand(name).is_some());
-    if let Some(name) = synonym
+        .find(|(word, name)| *word == unknown && group.find_subcommand(name).is_some());
+    let names = group.get_subcommands().map(Command::get_name);
+    synonym
         .map(|(_, name)| *name)
         .or_else(|| nearest(unknown, names))
-    {
-        let suggestion = ContextValue::Strings(vec![name.to_owned()]);
-        error.insert(ContextKind::SuggestedSubcommand, suggestion);
-    }
 }
 
 /// The name that differs from `word` by the fewest letters, if a third of them at most.
@@ -130,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_command_suggests_the_nearest() {
+    fn an_unknown_command_or_option_suggests_the_nearest() {
         for (line, suggested) in [
             ("gte k", "'get'"),
             ("lokc x", "'lock'"),
@@ -140,18 +156,30 @@ mod tests {
             ("lease grnt 5", "'grant'"),
             ("--hex member lits", "'list'"),
             ("frobnicate", ""),
+            ("lock --tyr x", "'--try'"),
+            ("get k --limti 3", "'--limit'"),
+            ("get k --frobnicate", ""),
         ] {
             let args: Vec<OsString> = std::iter::once("keystead")
                 .chain(line.split(' '))
                 .map(Into::into)
                 .collect();
             let refused = definition("keystead").try_get_matches_from(&args);
-            let mut error = refused.expect_err("there is no such command");
+            let mut error = refused.expect_err("a word is unknown");
             suggest("keystead", &args, &mut error);
             let text = error.to_string();
             assert!(text.contains(suggested), "{line}: {text}");
             assert_eq!(text.contains("similar"), !suggested.is_empty(), "{text}");
         }
+    }
+
+    #[test]
+    fn the_help_of_serve_fits_a_narrow_terminal() {
+        let mut serve = crate::serve::args::command("serve").term_width(60);
+        let help = serve.render_help().to_string();
+        // A single word cannot be wrapped, so only its beginning must fit.
+        let too_wide = |line: &&str| line.rfind(' ').is_some_and(|last_space| last_space > 60);
+        assert_eq!(help.lines().find(too_wide), None);
     }
 
     #[test]

@@ -31,6 +31,8 @@ pub fn command(program: &'static str) -> Command {
              Example: serve --name m1 --data-dir /var/lib/keystead --listen-client-urls http://127.0.0.1:2379 \
              --advertise-client-urls http://127.0.0.1:2379",
         )
+        // Clap chooses this layout itself, but not if a flag is wider than the terminal.
+        .next_line_help(true)
         .disable_version_flag(true)
         .args_override_self(true);
     for group in GROUPS {
