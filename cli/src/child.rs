@@ -43,23 +43,20 @@ pub struct RunningProgram {
 }
 
 impl RunningProgram {
-    /// Starts the program.
+    /// Starts the program. On Linux it gets SIGTERM if this process is killed, because its lock or lease then expires.
     ///
     /// # Errors
     /// It could not be started.
-    pub fn start(command: &mut Command) -> Result<RunningProgram> {
+    pub fn start(mut command: Command) -> Result<RunningProgram> {
         // Listen before the program starts, so that its end is not missed.
         let children = signal(SignalKind::child())?;
+        #[cfg(target_os = "linux")]
+        stop_with_this_thread(&mut command);
         let child = command.spawn().map_err(|error| {
             let message = format!("exec: {:?}: {error}", command.get_program());
             CommandError::new(Exit::Error, message)
         })?;
         Ok(RunningProgram { child, children })
-    }
-
-    /// The process, for its pipes.
-    pub fn child(&mut self) -> &mut Child {
-        &mut self.child
     }
 
     /// Waits until the program has ended, and passes SIGTERM on to it.
@@ -97,6 +94,27 @@ impl RunningProgram {
             let _ = kill_process(pid, signal);
         }
     }
+}
+
+/// Makes the kernel send SIGTERM to the program when the calling thread ends. Commands run on the main thread.
+#[cfg(target_os = "linux")]
+fn stop_with_this_thread(command: &mut Command) {
+    use std::os::unix::process::CommandExt;
+
+    use rustix::io::Errno;
+    use rustix::process::{getpid, getppid, set_parent_process_death_signal};
+
+    let parent = getpid();
+    let in_child = move || {
+        set_parent_process_death_signal(Some(Signal::TERM))?;
+        // No signal comes for a parent that has ended already.
+        match getppid() == Some(parent) {
+            true => Ok(()),
+            false => Err(Errno::SRCH.into()),
+        }
+    };
+    // SAFETY: between fork and exec, `in_child` makes two system calls. It allocates nothing and takes no lock.
+    unsafe { command.pre_exec(in_child) };
 }
 
 /// The exit code as a shell reports it: 128 and the signal's number for a program that a signal ended.

@@ -1,6 +1,6 @@
 //! The error of a command: its message, etcdctl's exit code and advice for the user.
 
-use std::io;
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 use anstyle::{AnsiColor, Style};
@@ -36,7 +36,8 @@ pub enum Exit {
 }
 
 impl Exit {
-    fn code(self) -> u8 {
+    /// The number that the shell sees.
+    pub fn code(self) -> u8 {
         match self {
             Exit::Error => 1,
             Exit::BadConnection => 2,
@@ -105,7 +106,8 @@ impl CommandError {
     /// Prints the message as etcdctl does, followed by advice.
     pub fn report(self, endpoints: &[String]) -> ExitCode {
         if !self.message.is_empty() {
-            anstream::eprintln!("{RED}Error:{RED:#} {}", self.message);
+            // The error output may be the one that failed.
+            let _ = writeln!(anstream::stderr(), "{RED}Error:{RED:#} {}", self.message);
         }
         for line in self.advice(endpoints) {
             anstream::eprintln!("  {BOLD}->{BOLD:#} {line}");

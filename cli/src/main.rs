@@ -12,6 +12,7 @@ mod global_options;
 mod go_format;
 mod help;
 mod output;
+mod program_output;
 mod serve;
 mod version;
 

@@ -1,10 +1,15 @@
 //! Locks and jobs from the shell.
 
 use std::ffi::OsStr;
+use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
+use std::process::Stdio;
+use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, serde_json};
-use keystead_tests::Server;
+use keystead_tests::{Server, eventually};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::time::sleep;
 
 use super::{command, on_each, run, told};
 
@@ -27,7 +32,7 @@ async fn a_held_lock_ends_the_command_with_75_for_those_who_do_not_wait() {
             assert_eq!(ran, line(75, "", ""), "{options}");
         }
         guard.unlock().await.expect("the lock was held");
-        for options in ["--try", "--timeout 1h"] {
+        for options in ["--try", "--timeout 1h", "--timeout 1us"] {
             let ran = run(server, &format!("lock {options} locks/x -- echo ran")).await;
             assert_eq!(ran, line(0, "ran\n", ""), "{options}");
         }
@@ -127,6 +132,74 @@ async fn a_program_that_cannot_start_or_leaves_a_daemon_behind_does_not_stop_a_j
         );
         let killed = ["once", "--every", "1h", "y", "--", "sh", "-c", "kill -9 $$"];
         assert_eq!(told(command(server, killed).output().await).0, 128 + 9);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_slow_reader_gets_all_output_of_a_job() {
+    on_each(async |server| {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        // More than one pipe holds, and less than two hold.
+        let script = "seq 15000; touch ended";
+        let mut once = command(server, "once --every 1h x -- sh -c".split(' '));
+        let once = once.arg(script).current_dir(&directory);
+        let once = once.stdout(Stdio::piped()).spawn().expect("it starts");
+        eventually("the end of the program", async || {
+            directory.path().join("ended").exists().then_some(())
+        })
+        .await;
+        // Longer than `once` waits for the output of a daemon.
+        sleep(Duration::from_secs(2)).await;
+        let (code, output, _) = told(once.wait_with_output().await);
+        assert_eq!((code, output.lines().count()), (0, 15000));
+        let (_, listed, _) = run(server, "once --list -w json").await;
+        assert!(listed.contains(r"14999\n15000\n"), "{listed}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_job_whose_output_cannot_be_written_fails() {
+    on_each(async |server| {
+        let written_to = async |output: Stdio, line: &str| {
+            let mut once = command(server, line.split(' '));
+            let once = once.stdout(output).stderr(Stdio::piped()).spawn();
+            told(once.expect("it starts").wait_with_output().await)
+        };
+        let full = File::create("/dev/full").expect("Linux has it");
+        let (code, _, errors) = written_to(full.into(), "once --every 1h x -- echo a").await;
+        assert!(code == 6 && errors.contains("No space"), "{code}, {errors}");
+        let (_, listed, _) = run(server, "once --list").await;
+        let is_recorded = listed.starts_with("x: failed with 6") && listed.contains("No space");
+        assert!(is_recorded, "{listed}");
+
+        let (reader, closed) = std::io::pipe().expect("a pipe");
+        drop(reader);
+        let ended = written_to(closed.into(), "once --every 1h y -- yes").await;
+        assert_eq!(ended, line(128 + 13, "", ""));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_program_is_stopped_when_its_command_is_killed() {
+    on_each(async |server| {
+        let script = "trap 'touch stopped; exit' TERM; echo started; for _ in $(seq 1200); do sleep 0.1; done";
+        for line in ["lock x -- sh -c", "once --every 1h x -- sh -c"] {
+            let directory = tempfile::tempdir().expect("a temporary directory");
+            let mut holder = command(server, line.split(' ').chain([script]));
+            let holder = holder.current_dir(&directory).stdout(Stdio::piped());
+            let mut holder = holder.spawn().expect("it starts");
+            let mut lines = BufReader::new(holder.stdout.take().expect("it is piped")).lines();
+            let first = lines.next_line().await.expect("a line");
+            assert_eq!(first.as_deref(), Some("started"));
+            holder.kill().await.expect("it runs");
+            eventually("SIGTERM for the program", async || {
+                directory.path().join("stopped").exists().then_some(())
+            })
+            .await;
+        }
     })
     .await;
 }

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use keystead_client::{KeyRange, Lock as ClientLock, LockGuard, Range};
@@ -87,13 +87,17 @@ impl Lock {
 
     /// Waits for the lock for as long as the options say. `None` if it was not free.
     async fn acquire(&self, lock: &ClientLock) -> Result<Option<LockGuard>> {
-        if self.no_wait || self.timeout == Some(Duration::ZERO) {
-            return Ok(lock.try_lock().await?);
-        }
-        let Some(limit) = self.timeout else {
+        let Some(limit) = self.no_wait.then_some(Duration::ZERO).or(self.timeout) else {
             return Ok(Some(lock.lock().await?));
         };
-        match timeout(limit, lock.lock()).await {
+        // The limit does not cut the first attempt short, because a slow server would look like a held lock.
+        let began = Instant::now();
+        let guard = lock.try_lock().await?;
+        let left = limit.saturating_sub(began.elapsed());
+        if guard.is_some() || left.is_zero() {
+            return Ok(guard);
+        }
+        match timeout(left, lock.lock()).await {
             Ok(acquired) => Ok(Some(acquired?)),
             Err(_) => Ok(None),
         }
@@ -137,7 +141,7 @@ async fn run(program: &[OsString], guard: &LockGuard, signals: &mut StopSignals)
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(guard.key()))
         .env("ETCD_LOCK_REV", guard.fencing_token().to_string())
         .stdin(Stdio::null());
-    let mut running = RunningProgram::start(&mut command)?;
+    let mut running = RunningProgram::start(command)?;
     let status = tokio::select! {
         status = running.run(signals) => status?,
         loss = guard.lost() => {

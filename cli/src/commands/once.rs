@@ -1,19 +1,15 @@
 //! `once`: runs a program once in each period, on whichever host starts it first. It also lists such jobs.
 
 use std::ffi::{OsStr, OsString};
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
 use keystead_client::Client;
 use rustix::fs::{Access, access};
-use tokio::sync::oneshot;
-use tokio::time::timeout;
 
 use crate::child::{RunningProgram, StopSignals, shell_code};
 use crate::command_error::{CommandError, Exit, Result};
@@ -21,13 +17,7 @@ use crate::context::{Context, bytes};
 use crate::duration;
 use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
-
-/// How much of the output is passed to the client, which keeps the last 4 KiB.
-const KEPT_BYTES: usize = 8192;
-
-/// How long to wait for the rest of the output after the program has ended. A daemon that it left behind may keep its
-/// output open for ever.
-const REST_OF_OUTPUT: Duration = Duration::from_secs(1);
+use crate::program_output::ProgramOutput;
 
 /// The shell's exit code for a program that it cannot start.
 const CANNOT_START: u8 = 126;
@@ -95,7 +85,13 @@ impl Once {
             return say_why(&client, name).await;
         };
         let mut command = Command::new(program);
-        let (code, output) = execute(command.args(arguments), &mut signals).await;
+        command.args(arguments);
+        let executed = execute(command, &mut signals).await;
+        let (code, output) = executed.unwrap_or_else(|error| {
+            let message = error.message().as_bytes().to_vec();
+            error.report(&[]);
+            (CANNOT_START, message)
+        });
         if let Err(error) = run.finish(i32::from(code), output).await {
             anstream::eprintln!("Warning: the result was not recorded: {}", error.message);
         }
@@ -147,83 +143,20 @@ fn check_installed(program: &OsStr) -> Result<()> {
     Err(CommandError::new(Exit::Program(code), message))
 }
 
-/// Runs the program, passes its output on, and returns its exit code and the end of its output.
-async fn execute(command: &mut Command, signals: &mut StopSignals) -> (u8, Vec<u8>) {
-    command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let kept: Arc<Mutex<Vec<u8>>> = Arc::default();
-    let ran = async {
-        let mut running = RunningProgram::start(command)?;
-        let child = running.child();
-        let outputs = (
-            child
-                .stdout
-                .take()
-                .map(|from| pass_on(from, io::stdout(), &kept)),
-            child
-                .stderr
-                .take()
-                .map(|from| pass_on(from, io::stderr(), &kept)),
-        );
-        let status = running.run(signals).await?;
-        let rest = async {
-            for output in [outputs.0, outputs.1].into_iter().flatten() {
-                // The sender is dropped at the end of the output.
-                let _ = output.await;
-            }
-        };
-        let _ = timeout(REST_OF_OUTPUT, rest).await;
-        Ok::<u8, CommandError>(shell_code(status))
-    };
-    match ran.await {
-        Ok(code) => (
-            code,
-            std::mem::take(&mut kept.lock().unwrap_or_else(PoisonError::into_inner)),
-        ),
-        Err(error) => {
-            anstream::eprintln!("Error: {}", error.message());
-            (CANNOT_START, error.message().as_bytes().to_vec())
+/// Runs the program, passes its output on, and returns its exit code and the end of its output. A run whose output was
+/// lost has failed.
+async fn execute(mut command: Command, signals: &mut StopSignals) -> Result<(u8, Vec<u8>)> {
+    let output = ProgramOutput::of(&mut command)?;
+    let status = RunningProgram::start(command)?.run(signals).await?;
+    let (mut kept, failure) = output.finish(signals).await;
+    let mut code = shell_code(status);
+    if let Some(failure) = failure {
+        let message = format!("a part of the program's output was lost: {failure}");
+        kept.extend(format!("\n{message}").bytes());
+        if code == 0 {
+            code = Exit::Io.code();
         }
+        CommandError::new(Exit::Io, message).report(&[]);
     }
-}
-
-/// Copies an output of the program to one of this process, on a thread, and keeps its end. The result is ready when the
-/// output has ended.
-fn pass_on(
-    mut from: impl Read + Send + 'static,
-    to: impl Write + Send + 'static,
-    kept: &Arc<Mutex<Vec<u8>>>,
-) -> oneshot::Receiver<()> {
-    let (ended, end) = oneshot::channel();
-    let mut copy = Copy {
-        to,
-        kept: kept.clone(),
-    };
-    thread::spawn(move || {
-        // The program is not to blame if its output cannot be read.
-        let _ = io::copy(&mut from, &mut copy);
-        drop(ended);
-    });
-    end
-}
-
-/// Writes to `to` and keeps the end of what was written.
-struct Copy<W> {
-    to: W,
-    kept: Arc<Mutex<Vec<u8>>>,
-}
-
-impl<W: Write> Write for Copy<W> {
-    fn write(&mut self, part: &[u8]) -> io::Result<usize> {
-        // If the output is closed, the program continues, and the record still gets what it says.
-        let _ = self.to.write_all(part).and_then(|()| self.to.flush());
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.extend_from_slice(part);
-        let excess = kept.len().saturating_sub(KEPT_BYTES);
-        kept.drain(..excess);
-        Ok(part.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    Ok((code, kept))
 }

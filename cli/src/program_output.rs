@@ -1,0 +1,132 @@
+//! Passes the output of a program on to that of this process, and keeps its end. `once` records it.
+//!
+//! A slow reader gets everything that the program wrote. A daemon that the program left behind may
+//! keep the pipes open for ever, so the copy does not depend on their end.
+
+use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
+use std::process::Command;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::{ioctl_fionread, retry_on_intr};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use crate::child::StopSignals;
+
+/// How much of the output is kept for the client, which records the last 4 KiB.
+const KEPT_BYTES: usize = 8192;
+
+/// How long other processes may still write to the pipes after the program has ended.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// The copies of a program's standard output and error output, each on a thread.
+pub struct ProgramOutput {
+    kept: Arc<Mutex<Vec<u8>>>,
+    /// Closing it tells the threads to end after the bytes that are in the pipes.
+    stop: PipeWriter,
+    /// Each thread sends its failure, if any, and closes its sender when it ends.
+    failures: mpsc::Receiver<io::Error>,
+}
+
+impl ProgramOutput {
+    /// Connects the outputs of `command` to pipes. The pipes end only after `command` is dropped.
+    ///
+    /// # Errors
+    /// The pipes could not be created.
+    pub fn of(command: &mut Command) -> io::Result<ProgramOutput> {
+        let kept: Arc<Mutex<Vec<u8>>> = Arc::default();
+        let (stopped, stop) = io::pipe()?;
+        let (failed, failures) = mpsc::channel(1);
+        let pipe_to = |to: Box<dyn Write + Send>| {
+            let (from, writer) = io::pipe()?;
+            let (stopped, failed) = (stopped.try_clone()?, failed.clone());
+            let mut tee = Tee {
+                to,
+                kept: kept.clone(),
+                failure: None,
+            };
+            thread::spawn(move || {
+                let copied = copy(from, &mut tee, &stopped);
+                let failure = copied.err().or(tee.failure);
+                if let Some(failure) = failure.filter(|it| it.kind() != ErrorKind::BrokenPipe) {
+                    // One failure is enough.
+                    let _ = failed.try_send(failure);
+                }
+            });
+            io::Result::Ok(writer)
+        };
+        command.stdout(pipe_to(Box::new(io::stdout()))?);
+        command.stderr(pipe_to(Box::new(io::stderr()))?);
+        Ok(ProgramOutput {
+            kept,
+            stop,
+            failures,
+        })
+    }
+
+    /// Waits until the output of a program that has ended is passed on. Returns the end of the
+    /// output, and the error if a part of it was lost. A reader that closes its pipe is no error.
+    pub async fn finish(mut self, signals: &mut StopSignals) -> (Vec<u8>, Option<io::Error>) {
+        let mut failure = None;
+        let mut copied = async || {
+            while let Some(error) = self.failures.recv().await {
+                failure = Some(error);
+            }
+        };
+        if timeout(LINGER, copied()).await.is_err() {
+            drop(self.stop);
+            tokio::select! {
+                () = copied() => {}
+                () = signals.next() => failure = Some(io::Error::other("interrupted")),
+            }
+        }
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        (std::mem::take(&mut kept), failure)
+    }
+}
+
+/// Copies until the pipe `from` or the pipe `stopped` ends. Then it closes `from`, so that a program
+/// whose reader has gone gets SIGPIPE, as in a shell.
+fn copy(from: PipeReader, to: &mut impl Write, stopped: &PipeReader) -> io::Result<()> {
+    loop {
+        let mut pipes = [&from, stopped].map(|pipe| PollFd::new(pipe, PollFlags::IN));
+        retry_on_intr(|| poll(&mut pipes, None))?;
+        let waiting_bytes = ioctl_fionread(&from)?;
+        io::copy(&mut (&from).take(waiting_bytes), to)?;
+        // A pipe that is ready and empty has ended.
+        if waiting_bytes == 0 || !pipes[1].revents().is_empty() {
+            return Ok(());
+        }
+    }
+}
+
+/// Writes to `to` and keeps the end of what was written.
+struct Tee {
+    to: Box<dyn Write + Send>,
+    kept: Arc<Mutex<Vec<u8>>>,
+    /// A failed write that does not stop the program, such as one to a full disk.
+    failure: Option<io::Error>,
+}
+
+impl Write for Tee {
+    fn write(&mut self, part: &[u8]) -> io::Result<usize> {
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.extend_from_slice(part);
+        let excess = kept.len().saturating_sub(KEPT_BYTES);
+        kept.drain(..excess);
+        drop(kept);
+        match self.to.write_all(part).and_then(|()| self.to.flush()) {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Err(error),
+            Err(error) => self.failure = Some(error),
+            Ok(()) => {}
+        }
+        Ok(part.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
