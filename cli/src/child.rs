@@ -12,6 +12,7 @@ use crate::command_error::{CommandError, Exit, Result};
 pub struct StopSignals {
     interrupt: Signals,
     terminate: Signals,
+    came_during_program: bool,
 }
 
 impl StopSignals {
@@ -23,7 +24,13 @@ impl StopSignals {
         Ok(StopSignals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
+            came_during_program: false,
         })
+    }
+
+    /// Whether [`RunningProgram::run`] has received a signal.
+    pub fn came_during_program(&self) -> bool {
+        self.came_during_program
     }
 
     /// Waits for the next signal.
@@ -71,6 +78,7 @@ impl RunningProgram {
                 _ = signals.interrupt.recv() => {}
                 _ = signals.terminate.recv() => self.send(Signal::TERM),
             }
+            signals.came_during_program = true;
         }
     }
 

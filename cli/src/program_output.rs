@@ -3,7 +3,9 @@
 //! A slow reader gets everything that the program wrote. A daemon that the program left behind may
 //! keep the pipes open for ever, so the copy does not depend on their end.
 
+use std::fs::File;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -12,7 +14,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{ioctl_fionread, retry_on_intr};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::child::StopSignals;
 
@@ -40,11 +42,11 @@ impl ProgramOutput {
         let kept: Arc<Mutex<Vec<u8>>> = Arc::default();
         let (stopped, stop) = io::pipe()?;
         let (failed, failures) = mpsc::channel(1);
-        let pipe_to = |to: Box<dyn Write + Send>| {
+        let pipe_to = |to: BorrowedFd<'_>| {
             let (from, writer) = io::pipe()?;
             let (stopped, failed) = (stopped.try_clone()?, failed.clone());
             let mut tee = Tee {
-                to,
+                to: to.try_clone_to_owned()?.into(),
                 kept: kept.clone(),
                 failure: None,
             };
@@ -58,8 +60,8 @@ impl ProgramOutput {
             });
             io::Result::Ok(writer)
         };
-        command.stdout(pipe_to(Box::new(io::stdout()))?);
-        command.stderr(pipe_to(Box::new(io::stderr()))?);
+        command.stdout(pipe_to(io::stdout().as_fd())?);
+        command.stderr(pipe_to(io::stderr().as_fd())?);
         Ok(ProgramOutput {
             kept,
             stop,
@@ -69,6 +71,7 @@ impl ProgramOutput {
 
     /// Waits until the output of a program that has ended is passed on. Returns the end of the
     /// output, and the error if a part of it was lost. A reader that closes its pipe is no error.
+    /// A stop signal ends the wait for a slow reader, with the error `Interrupted`.
     pub async fn finish(mut self, signals: &mut StopSignals) -> (Vec<u8>, Option<io::Error>) {
         let mut failure = None;
         let mut copied = async || {
@@ -78,9 +81,15 @@ impl ProgramOutput {
         };
         if timeout(LINGER, copied()).await.is_err() {
             drop(self.stop);
+            let must_stop = async {
+                match signals.came_during_program() {
+                    true => sleep(LINGER).await,
+                    false => signals.next().await,
+                }
+            };
             tokio::select! {
                 () = copied() => {}
-                () = signals.next() => failure = Some(io::Error::other("interrupted")),
+                () = must_stop => failure = Some(ErrorKind::Interrupted.into()),
             }
         }
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,7 +114,7 @@ fn copy(from: PipeReader, to: &mut impl Write, stopped: &PipeReader) -> io::Resu
 
 /// Writes to `to` and keeps the end of what was written.
 struct Tee {
-    to: Box<dyn Write + Send>,
+    to: File,
     kept: Arc<Mutex<Vec<u8>>>,
     /// A failed write that does not stop the program, such as one to a full disk.
     failure: Option<io::Error>,
@@ -118,7 +127,7 @@ impl Write for Tee {
         let excess = kept.len().saturating_sub(KEPT_BYTES);
         kept.drain(..excess);
         drop(kept);
-        match self.to.write_all(part).and_then(|()| self.to.flush()) {
+        match write_all(&self.to, part) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Err(error),
             Err(error) => self.failure = Some(error),
             Ok(()) => {}
@@ -129,4 +138,21 @@ impl Write for Tee {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Like [`Write::write_all`], but also waits for an output that another process made non-blocking.
+fn write_all(mut to: &File, mut part: &[u8]) -> io::Result<()> {
+    while !part.is_empty() {
+        match to.write(part) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(written) => part = &part[written..],
+            Err(error)
+                if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) =>
+            {
+                retry_on_intr(|| poll(&mut [PollFd::new(to, PollFlags::OUT)], None))?;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }

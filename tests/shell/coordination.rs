@@ -3,12 +3,16 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, serde_json};
 use keystead_tests::{Server, eventually};
+use rustix::io::ioctl_fionbio;
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::{command, on_each, run, told};
@@ -20,6 +24,11 @@ fn connect(server: &Server) -> Client {
 
 fn line(code: i32, output: &str, errors: &str) -> (i32, String, String) {
     (code, output.to_owned(), errors.to_owned())
+}
+
+/// Waits until a program has created a file.
+async fn created(directory: &Path, name: &str) {
+    eventually(name, async || directory.join(name).exists().then_some(())).await;
 }
 
 #[tokio::test]
@@ -144,17 +153,41 @@ async fn a_slow_reader_gets_all_output_of_a_job() {
         let script = "seq 15000; touch ended";
         let mut once = command(server, "once --every 1h x -- sh -c".split(' '));
         let once = once.arg(script).current_dir(&directory);
-        let once = once.stdout(Stdio::piped()).spawn().expect("it starts");
-        eventually("the end of the program", async || {
-            directory.path().join("ended").exists().then_some(())
-        })
-        .await;
+        let (reader, writer) = std::io::pipe().expect("a pipe");
+        // Another process that shares an output may make it non-blocking.
+        ioctl_fionbio(&writer, true).expect("a pipe can be non-blocking");
+        let mut running = once.stdout(writer).spawn().expect("it starts");
+        once.stdout(Stdio::null());
+        created(directory.path(), "ended").await;
         // Longer than `once` waits for the output of a daemon.
         sleep(Duration::from_secs(2)).await;
-        let (code, output, _) = told(once.wait_with_output().await);
-        assert_eq!((code, output.lines().count()), (0, 15000));
+        let output = spawn_blocking(move || std::io::read_to_string(reader)).await;
+        let output = output.expect("no panic").expect("it is text");
+        let status = running.wait().await.expect("it ends");
+        assert_eq!((status.code(), output.lines().count()), (Some(0), 15000));
         let (_, listed, _) = run(server, "once --list -w json").await;
         assert!(listed.contains(r"14999\n15000\n"), "{listed}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn one_signal_ends_a_job_whose_output_is_never_read() {
+    on_each(async |server| {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let script = "seq 15000; touch written; exec sleep 600";
+        let mut once = command(server, "once --every 1h x -- sh -c".split(' '));
+        let (_reader, writer) = std::io::pipe().expect("a pipe");
+        once.stderr(writer.try_clone().expect("a descriptor"));
+        once.arg(script).current_dir(&directory).stdout(writer);
+        let mut running = once.spawn().expect("it starts");
+        created(directory.path(), "written").await;
+        let pid = running.id().and_then(|id| Pid::from_raw(id as i32));
+        kill_process(pid.expect("it runs"), Signal::TERM).expect("it runs");
+        eventually("the end of once", async || running.try_wait().ok()?).await;
+        let (_, listed, _) = run(server, "once --list").await;
+        let is_recorded = listed.starts_with("x: failed with 143") && listed.contains("was lost");
+        assert!(is_recorded, "{listed}");
     })
     .await;
 }
@@ -195,10 +228,7 @@ async fn a_program_is_stopped_when_its_command_is_killed() {
             let first = lines.next_line().await.expect("a line");
             assert_eq!(first.as_deref(), Some("started"));
             holder.kill().await.expect("it runs");
-            eventually("SIGTERM for the program", async || {
-                directory.path().join("stopped").exists().then_some(())
-            })
-            .await;
+            created(directory.path(), "stopped").await;
         }
     })
     .await;

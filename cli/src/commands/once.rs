@@ -87,18 +87,13 @@ impl Once {
         let mut command = Command::new(program);
         command.args(arguments);
         let executed = execute(command, &mut signals).await;
-        let (code, output) = executed.unwrap_or_else(|error| {
-            let message = error.message().as_bytes().to_vec();
-            error.report(&[]);
-            (CANNOT_START, message)
-        });
-        if let Err(error) = run.finish(i32::from(code), output).await {
+        let ending = executed.unwrap_or_else(Ending::not_started);
+        if let Err(error) = run.finish(i32::from(ending.code), ending.output).await {
             anstream::eprintln!("Warning: the result was not recorded: {}", error.message);
         }
-        match code {
+        match ending.code {
             0 => Ok(()),
-            // The program has said why.
-            code => Err(CommandError::new(Exit::Program(code), "")),
+            code => Err(CommandError::new(Exit::Program(code), ending.message)),
         }
     }
 }
@@ -143,20 +138,45 @@ fn check_installed(program: &OsStr) -> Result<()> {
     Err(CommandError::new(Exit::Program(code), message))
 }
 
-/// Runs the program, passes its output on, and returns its exit code and the end of its output. A run whose output was
-/// lost has failed.
-async fn execute(mut command: Command, signals: &mut StopSignals) -> Result<(u8, Vec<u8>)> {
+/// How a program ended.
+struct Ending {
+    code: u8,
+    /// The end of its output.
+    output: Vec<u8>,
+    /// What to tell the user. Empty unless `once` itself failed, because a program reports its own errors.
+    message: String,
+}
+
+impl Ending {
+    fn not_started(error: CommandError) -> Ending {
+        Ending {
+            code: CANNOT_START,
+            output: error.message().as_bytes().to_vec(),
+            message: error.message().to_owned(),
+        }
+    }
+}
+
+/// Runs the program and passes its output on. A run whose output was lost has failed.
+async fn execute(mut command: Command, signals: &mut StopSignals) -> Result<Ending> {
     let output = ProgramOutput::of(&mut command)?;
     let status = RunningProgram::start(command)?.run(signals).await?;
-    let (mut kept, failure) = output.finish(signals).await;
-    let mut code = shell_code(status);
+    let (output, failure) = output.finish(signals).await;
+    let mut ending = Ending {
+        code: shell_code(status),
+        output,
+        message: String::new(),
+    };
     if let Some(failure) = failure {
         let message = format!("a part of the program's output was lost: {failure}");
-        kept.extend(format!("\n{message}").bytes());
-        if code == 0 {
-            code = Exit::Io.code();
+        ending.output.extend(format!("\n{message}").bytes());
+        if status.success() {
+            ending.code = Exit::Io.code();
         }
-        CommandError::new(Exit::Io, message).report(&[]);
+        // The reader that did not keep up may also be that of the error output.
+        if failure.kind() != io::ErrorKind::Interrupted {
+            ending.message = message;
+        }
     }
-    Ok((code, kept))
+    Ok(ending)
 }
