@@ -350,16 +350,16 @@ async fn a_lock_shows_its_holders_and_waiting_clients_in_order() {
         ];
         let election = client.election("locks/e");
         let leadership = election.campaign("10.0.0.1:80").await.expect("elected");
+        eventually("the second in the queue", async || {
+            (keys_below(&client, "locks/x/").await == 2).then_some(())
+        })
+        .await;
+        // Only now, because any older key below the lock's name would block the waiting client.
         client
             .put("locks/x/note", "no lock")
             .await
             .expect("written");
-        let locks = eventually("the second in the queue", async || {
-            let locks = client.locks("locks/").await.expect("a list");
-            let waits = locks.iter().any(|lock| !lock.waiters.is_empty());
-            waits.then_some(locks)
-        })
-        .await;
+        let locks = client.locks("locks/").await.expect("a list");
         let counts = locks.iter().map(|lock| {
             let name = String::from_utf8_lossy(&lock.name).into_owned();
             (name, lock.holders.len(), lock.waiters.len())

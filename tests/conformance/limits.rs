@@ -3,7 +3,7 @@
 use keystead_proto::etcdserverpb::auth_client::AuthClient;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
 use keystead_proto::etcdserverpb::{AuthStatusRequest, TxnRequest};
-use keystead_tests::{Session, on_both};
+use keystead_tests::{Session, eventually, on_both};
 use tonic::codegen::http::uri::PathAndQuery;
 
 use super::requests::{get, op, put, txn};
@@ -155,9 +155,12 @@ async fn the_server_still_answers_after_ten_thousand_cancelled_calls() {
             });
             futures::future::join_all(calls).await;
         }
-        // How many of the calls were applied depends on timing, so only the next answer is compared.
-        let answer = KvClient::new(s.channel()).put(put("after", "v")).await;
-        s.note(format!("answered: {}", answer.is_ok()));
+        // etcd refuses writes or lets them time out while many of these calls wait to be applied.
+        let mut client = KvClient::new(s.channel());
+        eventually("an answer", async || {
+            client.put(put("after", "v")).await.ok()
+        })
+        .await;
     })
     .await;
 }
