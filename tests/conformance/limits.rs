@@ -1,5 +1,7 @@
 //! Requests that are too large, too deeply nested or unknown, and that the server still works after them.
 
+use std::error::Error as _;
+
 use keystead_proto::etcdserverpb::auth_client::AuthClient;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
 use keystead_proto::etcdserverpb::{AuthStatusRequest, TxnRequest};
@@ -155,10 +157,15 @@ async fn the_server_still_answers_after_ten_thousand_cancelled_calls() {
             });
             futures::future::join_all(calls).await;
         }
-        // etcd refuses writes or lets them time out while many of these calls wait to be applied.
         let mut client = KvClient::new(s.channel());
         eventually("an answer", async || {
-            client.put(put("after", "v")).await.ok()
+            let answer = client.put(put("after", "v")).await;
+            // h2's client closes its connection after many late answers to cancelled calls. That error has a source; a
+            // server's refusal has none.
+            if let Err(status) = &answer {
+                assert!(status.source().is_some(), "{status:?}");
+            }
+            answer.ok()
         })
         .await;
     })
