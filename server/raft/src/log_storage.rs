@@ -102,6 +102,10 @@ impl RaftLogReader<TypeConfig> for LogReader {
         while !range.is_empty() {
             let part = self.read(range.clone()).await?;
             let Some(last) = part.last() else { break };
+            // After a purge the result may lack its beginning, but it must have no hole.
+            if !begins_at(&part, range.start) {
+                entries.clear();
+            }
             range.start = last.log_id.index + 1;
             entries.extend(part);
         }
@@ -109,7 +113,13 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start..end).await
+        let entries = self.read(start..end).await?;
+        // If the first entry was purged, a follower would get a later one in its place.
+        Ok(if begins_at(&entries, start) {
+            entries
+        } else {
+            Vec::new()
+        })
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -140,6 +150,12 @@ impl LogReader {
         };
         entries.into_iter().map(parse).collect()
     }
+}
+
+fn begins_at(entries: &[Entry], index: u64) -> bool {
+    entries
+        .first()
+        .is_some_and(|first| first.log_id.index == index)
 }
 
 fn bounds(range: &impl RangeBounds<u64>) -> Range<u64> {

@@ -189,9 +189,13 @@ fn a_purge_removes_exactly_the_entries_that_openraft_names() {
     wait(log.append((0..10).map(blank), IOFlushed::noop())).unwrap();
     member_state.set_applied(&id(8));
     wait(log.purge(id(5))).unwrap();
-    let left = wal.read(0..10, usize::MAX).unwrap();
-    let left: Vec<u64> = left.iter().map(|entry| entry.id.index).collect();
+    assert_eq!(wal.purged().map(|id| id.index), Some(5));
+    let left = wait(log.reader().try_get_log_entries(0..10)).unwrap();
+    let left: Vec<u64> = left.iter().map(|entry| entry.log_id.index).collect();
     assert_eq!(left, [6, 7, 8, 9]);
+    // A follower would take later entries for those that it lacks.
+    let for_follower = wait(log.reader().limited_get_log_entries(5, 10)).unwrap();
+    assert!(for_follower.is_empty());
 }
 
 fn wait<T>(future: impl Future<Output = T>) -> T {

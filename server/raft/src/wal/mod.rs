@@ -278,8 +278,8 @@ impl Wal {
         self.shared.submit(Operation::Barrier { done })
     }
 
-    /// Reads the entries of `range` in order, until their payloads exceed `max_bytes`, but at least one. Older entries are
-    /// read from disk, so this may block; see [`Wal::read_recent`].
+    /// Reads the entries of `range` in order, until their payloads exceed `max_bytes`, but at least one. Purged entries are
+    /// left out. Older entries are read from disk, so this may block; see [`Wal::read_recent`].
     ///
     /// # Errors
     /// [`WalError::Damaged`] or [`WalError::Read`]. The log stays open.
