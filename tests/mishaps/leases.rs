@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keystead_proto::etcdserverpb::{LeaseGrantRequest, MoveLeaderRequest};
-use keystead_tests::{Cluster, Kind, Unary, keep_alive};
+use keystead_tests::{Cluster, Kind, Unary, http, keep_alive};
 use tokio::time::sleep;
 
 use super::leader::{TTL_SECS, grant, time_to_live};
-use super::{TIMING, eventually, get, leader_among, on_each, within};
+use super::{TIMING, eventually, get, leader_among, on_each, put_eventually, within};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_can_be_renewed_through_any_member() {
@@ -52,6 +52,38 @@ async fn a_new_leader_restarts_the_ttl_of_every_lease() {
             left.is_none().then_some(())
         })
         .await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_a_quorum_steps_down_and_that_time_does_not_count_for_leases() {
+    on_each(async |cluster| {
+        let leader = cluster.leader().await;
+        let followers = [(leader + 1) % 3, (leader + 2) % 3];
+        let lease = grant(cluster, leader, "kept").await;
+        // With this write, only the surviving leader can win the next election that involves the first follower.
+        cluster.member(followers[0]).kill();
+        put_eventually(cluster, leader, "k", "v").await;
+        cluster.member(followers[1]).kill();
+        let lost = Instant::now();
+        eventually("the leader to step down", async || {
+            let address = cluster.members()[leader].address();
+            let metrics = http(address, http::Request::get("/metrics"), "").await;
+            let metrics = metrics.text().await;
+            metrics
+                .contains("\netcd_server_is_leader 0\n")
+                .then_some(())
+        })
+        .await;
+        sleep(Duration::from_secs(TTL_SECS as u64 + 1).saturating_sub(lost.elapsed())).await;
+        cluster.member(followers[0]).launch();
+        put_eventually(cluster, leader, "k", "v").await;
+        let ttl = eventually("a renewal", async || {
+            keep_alive(cluster.channel(leader), lease).await.ok()
+        })
+        .await;
+        assert_eq!(ttl, TTL_SECS);
     })
     .await;
 }

@@ -34,6 +34,7 @@ use crate::proposer::Proposer;
 use crate::purge;
 use crate::raft_handle::Raft;
 use crate::reads::{ReadContext, ReadRounds, Reads};
+use crate::step_down::StepDown;
 use crate::task::spawn;
 use crate::wal::Wal;
 
@@ -186,6 +187,8 @@ impl Core {
             leading.clone(),
             self.config.heartbeat,
         ));
+        let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
+        spawn(step_down.run(leading.clone()));
         spawn(purge::follow(
             raft.clone(),
             self.flusher_thread.purgeable.clone(),

@@ -66,6 +66,7 @@ pub mod simulation;
 mod snapshot;
 mod space;
 mod status;
+mod step_down;
 mod suspend;
 mod task;
 #[cfg(test)]

@@ -104,7 +104,6 @@ fn a_leader_answers_read_index_requests_with_any_vote() {
     }
 }
 
-/// The leader keeps leading, and its rounds keep failing.
 #[test]
 fn a_leader_without_a_quorum_refuses_its_reads_after_the_deadline() {
     const ELECTION: Duration = Duration::from_millis(500);
