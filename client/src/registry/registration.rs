@@ -116,6 +116,7 @@ impl Client {
                 endpoint::encode(&register.endpoint, &self.process()),
             ),
             registered_key: None,
+            lost_sessions: Vec::new(),
             states: publisher,
         };
         tokio::spawn(task.run(first, withdrawn));
@@ -189,6 +190,9 @@ struct RegistrationTask {
     /// The key and its value. The lease is set for each session.
     put: Put,
     registered_key: Option<RegisteredKey>,
+    /// The sessions that were lost since the last successful write. The server may still have their leases, and one of them
+    /// the key. Dropping a session revokes its lease, so they are kept until the key has a new one.
+    lost_sessions: Vec<Arc<SessionHandle>>,
     states: watch::Sender<RegistrationState>,
 }
 
@@ -262,10 +266,11 @@ impl RegistrationTask {
     /// Writes the key with a valid session.
     async fn register(&mut self, after: Option<Loss>) -> Result<()> {
         let session = self.session_source.handle(&self.client).await?;
-        let same = self
+        let lost = self
             .registered_key
-            .take()
-            .filter(|registered_key| Arc::ptr_eq(&registered_key.session, &session));
+            .take_if(|registered_key| !Arc::ptr_eq(&registered_key.session, &session));
+        self.lost_sessions.extend(lost.map(|lost| lost.session));
+        let same = self.registered_key.take();
         let registered_key = self.registered_key.insert(RegisteredKey {
             may_apply_late: same.is_some_and(|registered_key| {
                 registered_key.may_apply_late || registered_key.revision.is_none()
@@ -281,6 +286,7 @@ impl RegistrationTask {
             Ok(done) => {
                 let revision = done.header.revision;
                 registered_key.revision = Some(revision);
+                self.lost_sessions.clear();
                 registered_key.session.validity().observe_revision(revision);
                 self.states
                     .send_replace(RegistrationState::Registered { revision, after });
@@ -297,6 +303,7 @@ impl RegistrationTask {
 
     /// Removes the key if it may exist, while its session is valid.
     async fn withdraw(self, reply: Option<oneshot::Sender<Result<()>>>) {
+        drop(self.lost_sessions);
         let Some(registered_key) = self.registered_key else {
             reply.map(|reply| reply.send(Ok(())));
             return;

@@ -154,3 +154,38 @@ async fn a_refused_registration_fails_without_a_retry() {
         (1, 0)
     );
 }
+
+#[tokio::test]
+async fn the_lease_of_a_lost_session_is_revoked_only_after_the_key_has_a_new_one() {
+    const FAILED_PUTS: usize = 3;
+    let (grants, puts) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let (revoked, mut puts_before_revoke) = tokio::sync::mpsc::unbounded_channel();
+    // Keepalives get no answer, so the client gives up the first lease while the server still has it.
+    let member = Member::start(move |call| match call.method.as_str() {
+        "LeaseGrant" => {
+            let earlier = grants.fetch_add(1, Ordering::Relaxed);
+            say(&LeaseGrantResponse {
+                header: header(1),
+                id: LEASE + earlier as i64,
+                ttl: if earlier == 0 { 3 } else { 600 },
+                error: String::new(),
+            })
+        }
+        "Put" if call.read::<PutRequest>().lease == LEASE => done(),
+        "Put" if puts.fetch_add(1, Ordering::Relaxed) < FAILED_PUTS => {
+            Reply::Fail(14, "etcdserver: leader changed")
+        }
+        "Put" => done(),
+        "LeaseRevoke" => {
+            revoked.send(puts.load(Ordering::Relaxed)).ok();
+            say(&LeaseRevokeResponse { header: header(1) })
+        }
+        _ => Reply::Silence,
+    })
+    .await;
+    let client = member.client();
+    let registered = client.register("services/api", endpoint()).await;
+    let _registration = registered.expect("registered");
+    let puts = timeout(LIMIT, puts_before_revoke.recv()).await;
+    assert_eq!(puts.expect("in time"), Some(FAILED_PUTS + 1));
+}
