@@ -108,6 +108,10 @@ impl Client {
                 request,
                 outcome,
             });
+            // Otherwise a member that all clients have left would get none until the next fault.
+            if self.random.one_in(16) {
+                self.change_member();
+            }
             sleep(Duration::from_millis(self.random.below(MAX_PAUSE_MILLIS))).await;
         }
         self.operations

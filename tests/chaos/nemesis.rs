@@ -8,7 +8,7 @@ use keystead_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     MoveLeaderRequest,
 };
-use keystead_tests::{Cluster, Kind, Link, Random, is_long};
+use keystead_tests::{Cluster, Kind, Link, Random, eventually, is_long};
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -74,6 +74,8 @@ pub enum Fault {
     HoldIncoming,
     /// Holds back all messages from one member.
     HoldOutgoing,
+    /// Stalls the connections to one member's peer port, while its own connections work. The others must serve meanwhile.
+    StallPort,
     /// Cuts the link between two members.
     CutOneLink,
     /// Drops everything sent to and from one member; its connections break later.
@@ -87,7 +89,7 @@ pub enum Fault {
 }
 
 /// The faults that work on both servers, with three members and any disk.
-const FAULTS: [Fault; 16] = [
+const FAULTS: [Fault; 17] = [
     Fault::KillOne,
     Fault::KillAll,
     Fault::FallBehind,
@@ -98,6 +100,7 @@ const FAULTS: [Fault; 16] = [
     Fault::RefuseConnections,
     Fault::HoldIncoming,
     Fault::HoldOutgoing,
+    Fault::StallPort,
     Fault::CutOneLink,
     Fault::DropMessages,
     Fault::SlowNetwork,
@@ -226,6 +229,7 @@ impl Nemesis {
                 self.wait().await;
             }
             Fault::DeposeLeader => self.depose_leader(cluster, observations).await,
+            Fault::StallPort => self.stall_port(cluster, observations, victim).await,
             Fault::Flap => self.flap(cluster, victim).await,
             Fault::MoveLeader => self.move_leader(cluster, observations).await,
             Fault::Replace => self.replace(cluster, observations).await,
@@ -381,6 +385,24 @@ impl Nemesis {
                 let other = (victim + 1) % cluster.size();
                 network.set_between(victim, other, Link::Hold);
             }
+        }
+    }
+
+    async fn stall_port(&mut self, cluster: &Cluster, observations: &Observations, victim: usize) {
+        self.partitions += 1;
+        let others = (0..cluster.size()).filter(|other| *other != victim);
+        for other in others.clone() {
+            cluster.network().stall_dials(other, victim);
+        }
+        // Writes that were in progress may still succeed.
+        self.wait().await;
+        for other in others {
+            let before = observations.writes_through(other);
+            let what = format!("a write through member {other} while the port of {victim} stalls");
+            eventually(&what, async || {
+                (observations.writes_through(other) > before).then_some(())
+            })
+            .await;
         }
     }
 

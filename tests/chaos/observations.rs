@@ -22,7 +22,8 @@ pub struct Observations {
     leader: AtomicUsize,
     /// The leader of each term that had one.
     terms: Mutex<BTreeMap<u64, usize>>,
-    writes: AtomicU64,
+    /// The answered writes, by the member that answered.
+    writes: Mutex<BTreeMap<usize, u64>>,
     writes_through_followers: AtomicU64,
     keepalives: AtomicU64,
     keepalives_through_followers: AtomicU64,
@@ -35,7 +36,7 @@ impl Observations {
         Arc::new(Observations {
             leader: AtomicUsize::new(NO_LEADER),
             terms: Mutex::default(),
-            writes: AtomicU64::new(0),
+            writes: Mutex::default(),
             writes_through_followers: AtomicU64::new(0),
             keepalives: AtomicU64::new(0),
             keepalives_through_followers: AtomicU64::new(0),
@@ -46,7 +47,12 @@ impl Observations {
 
     /// Counts a write that `member` answered.
     pub fn record_write(&self, member: usize) {
-        self.writes.fetch_add(1, Relaxed);
+        *self
+            .writes
+            .lock()
+            .expect("no panic")
+            .entry(member)
+            .or_default() += 1;
         self.writes_through_followers
             .fetch_add(self.is_follower(member).into(), Relaxed);
     }
@@ -71,7 +77,13 @@ impl Observations {
 
     /// The number of answered writes so far.
     pub fn writes(&self) -> u64 {
-        self.writes.load(Relaxed)
+        self.writes.lock().expect("no panic").values().sum()
+    }
+
+    /// The number of writes that `member` has answered so far.
+    pub fn writes_through(&self, member: usize) -> u64 {
+        let writes = self.writes.lock().expect("no panic");
+        writes.get(&member).copied().unwrap_or(0)
     }
 
     /// The last known leader.

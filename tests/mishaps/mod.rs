@@ -4,6 +4,7 @@ mod bootstrap;
 mod disk;
 mod leader;
 mod leases;
+mod links;
 mod majority;
 mod refusals;
 mod snapshot;

@@ -50,6 +50,8 @@ pub struct Network {
 /// The state that all relays share.
 struct Links {
     states: HashMap<(usize, usize), watch::Sender<Link>>,
+    /// Whether the connections that the first member dials to the second one stall.
+    stalls: HashMap<(usize, usize), watch::Sender<bool>>,
     pids: Vec<Arc<AtomicU32>>,
     carried_bytes: AtomicU64,
 }
@@ -70,6 +72,10 @@ impl Network {
         let members = targets.len();
         let pairs = (0..members).flat_map(|from| (0..members).map(move |to| (from, to)));
         let links = Arc::new(Links {
+            stalls: pairs
+                .clone()
+                .map(|pair| (pair, watch::channel(false).0))
+                .collect(),
             states: pairs
                 .map(|pair| (pair, watch::channel(Link::Open).0))
                 .collect(),
@@ -113,8 +119,16 @@ impl Network {
         }
     }
 
+    /// Holds back both directions of the connections that `from` dials to `to`. Those that `to` dials still work.
+    pub fn stall_dials(&self, from: usize, to: usize) {
+        self.links.stalls[&(from, to)].send_replace(true);
+    }
+
     /// Opens every link.
     pub fn heal(&self) {
+        for stall in self.links.stalls.values() {
+            stall.send_replace(false);
+        }
         for link in self.links.states.values() {
             link.send_replace(Link::Open);
         }
@@ -175,6 +189,7 @@ async fn carry_connection(
 ) {
     let (there, back) = (links.watch(pair.0, pair.1), links.watch(pair.1, pair.0));
     let (mut cut_there, mut cut_back) = (there.clone(), back.clone());
+    let stall = || links.stalls[&pair].subscribe();
     let refuses = |link: &Link| *link == Link::Refuse;
     let carried = async {
         let Ok(far) = TcpStream::connect(target).await else {
@@ -185,8 +200,8 @@ async fn carry_connection(
         }
         let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
         tokio::select! {
-            () = carry(near_in, far_out, there, &links.carried_bytes) => {}
-            () = carry(far_in, near_out, back, &links.carried_bytes) => {}
+            () = carry(near_in, far_out, there, stall(), &links.carried_bytes) => {}
+            () = carry(far_in, near_out, back, stall(), &links.carried_bytes) => {}
         }
     };
     tokio::select! {
@@ -201,6 +216,7 @@ async fn carry(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     link: watch::Receiver<Link>,
+    mut stall: watch::Receiver<bool>,
     carried_bytes: &AtomicU64,
 ) {
     let (pieces, mut arriving) = mpsc::channel::<(Instant, Vec<u8>)>(PIECES);
@@ -219,6 +235,9 @@ async fn carry(
         let mut link = link;
         let mut rationed = 0;
         while let Some((sent, mut piece)) = arriving.recv().await {
+            if stall.wait_for(|stalled| !stalled).await.is_err() {
+                return;
+            }
             if !passes(&mut link, sent).await || piece.is_empty() {
                 return;
             }

@@ -15,6 +15,9 @@ pub struct Hello {
     pub to: u64,
     #[prost(enumeration = "Line", tag = "5")]
     pub line: i32,
+    /// The dialing member obeys `Answer.dial_back`.
+    #[prost(bool, tag = "6")]
+    pub dials_back: bool,
 }
 /// The answer to a Hello.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -105,7 +108,7 @@ pub mod ask {
 pub struct Answer {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "answer::What", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "answer::What", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub what: ::core::option::Option<answer::What>,
 }
 /// Nested message and enum types in `Answer`.
@@ -119,7 +122,7 @@ pub mod answer {
         #[prost(message, tag = "4")]
         Transferred(super::Transferred),
         #[prost(message, tag = "5")]
-        Ping(super::Nothing),
+        Ping(super::Pong),
         /// The read must wait until this log index is applied.
         #[prost(uint64, tag = "6")]
         ReadIndex(u64),
@@ -141,7 +144,16 @@ pub mod answer {
         Backed(super::Nothing),
         #[prost(message, tag = "13")]
         Hash(super::Hash),
+        /// Answers no Ask. The listener cannot dial the receiver, and asks it for a connection.
+        #[prost(message, tag = "14")]
+        DialBack(super::Nothing),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Pong {
+    /// The members to which the sender has a connection for calls.
+    #[prost(uint64, repeated, tag = "1")]
+    pub connected: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Nothing {}
@@ -455,6 +467,9 @@ pub enum Line {
     Inquiry = 4,
     /// One request for a hash of the history. A member may send it before it takes part in consensus.
     Hash = 5,
+    /// A connection that the listener asked for with `Answer.dial_back`. After the Welcome the two sides change roles, and
+    /// the listener sends a Hello.
+    DialBack = 6,
 }
 impl Line {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -469,6 +484,7 @@ impl Line {
             Self::Snapshot => "SNAPSHOT",
             Self::Inquiry => "INQUIRY",
             Self::Hash => "HASH",
+            Self::DialBack => "DIAL_BACK",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -480,6 +496,7 @@ impl Line {
             "SNAPSHOT" => Some(Self::Snapshot),
             "INQUIRY" => Some(Self::Inquiry),
             "HASH" => Some(Self::Hash),
+            "DIAL_BACK" => Some(Self::DialBack),
             _ => None,
         }
     }

@@ -22,6 +22,7 @@ use crate::forwarded_writes::ForwardedWrites;
 use crate::halt::halt;
 use crate::heartbeats;
 use crate::install_marker::InstallMarker;
+use crate::leader_placement::LeaderPlacement;
 use crate::leadership::{self, Leadership};
 use crate::log_storage::LogStorage;
 use crate::machine::Machine;
@@ -168,7 +169,7 @@ impl Core {
             install_marker: self.install_marker,
             unflushed_limit_bytes: self.config.unflushed_limit_bytes,
         };
-        let serving = serve_all(peers.shared.clone(), serving, self.listeners);
+        let serving = serve_all(peers.clone(), serving, self.listeners);
         let serving = spawn(serving);
         spawn(self.rounds.run(ReadContext {
             raft: raft.clone(),
@@ -189,6 +190,7 @@ impl Core {
         ));
         let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
         spawn(step_down.run(leading.clone()));
+        spawn(LeaderPlacement::new(raft.clone(), peers.clone(), &self.config).run());
         spawn(purge::follow(
             raft.clone(),
             self.flusher_thread.purgeable.clone(),

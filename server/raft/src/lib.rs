@@ -39,6 +39,7 @@ mod hashing;
 mod heartbeats;
 mod initial_check;
 mod install_marker;
+mod leader_placement;
 mod leadership;
 mod leadership_transfer;
 mod log_storage;

@@ -82,7 +82,11 @@ coverage! {
     connections_cut,
     /// Connections that lost everything from some message on.
     connections_silent,
+    /// Connections that carried nothing because of the host that had dialled them.
+    connections_stalled,
     links_with_small_reads,
+    /// Lasting faults under which the leader did not reach every member at first, and every member had to serve.
+    leaders_misplaced,
     /// Log truncations after a conflict with the leader.
     tails_truncated,
     /// Log segments that were reused.

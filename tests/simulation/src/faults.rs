@@ -20,7 +20,7 @@ pub struct Faults {
     plan: Plan,
     random: fastrand::Rng,
     next_at: u64,
-    network: Network,
+    pub network: Network,
     /// The hosts with slow and full disks, each with the time at which the disk recovers.
     slow_disks: Vec<(u64, usize)>,
     full_disks: Vec<(u64, usize)>,
@@ -377,7 +377,8 @@ pub fn clear_alarms(world: &World) {
             .member(*at)
             .is_some_and(|(_, reader)| !reader.alarms().is_empty())
     };
-    let first = facts.up().into_iter().find(has_alarm);
+    // The leader comes first, because a follower may be cut off for good.
+    let first = facts.leader().into_iter().chain(facts.up()).find(has_alarm);
     if let Some(at) = first {
         facts.send(at, Command::ClearAlarms);
     }

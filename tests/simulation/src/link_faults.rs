@@ -1,5 +1,5 @@
 //! Faults of single TCP connections: late messages, connections that break within a message, connections that fall silent in one
-//! direction, and tiny reads.
+//! direction, tiny reads, and stalls of all connections that one host dials to another.
 //!
 //! TCP never duplicates or reorders data on a connection, so neither does this module. A lost packet delays everything after it.
 //! Messages can overtake each other only on different connections, and members use several. If a member itself sends a write
@@ -24,14 +24,17 @@ pub enum LinkFault {
     Silent,
     /// Reads return only a few bytes.
     SmallReads,
+    /// The connections that the first host dials carry nothing. Those that the second one dials work.
+    Stalled,
 }
 
 impl LinkFault {
-    pub const ALL: [LinkFault; 4] = [
+    pub const ALL: [LinkFault; 5] = [
         LinkFault::Late,
         LinkFault::Cut,
         LinkFault::Silent,
         LinkFault::SmallReads,
+        LinkFault::Stalled,
     ];
 }
 
@@ -76,9 +79,9 @@ impl LinkFaults {
 
     fn between(&self, (a, b): Endpoints) -> Vec<LinkFault> {
         let active = self.active.borrow();
-        let here = active
-            .iter()
-            .filter(|it| it.between == (a, b) || it.between == (b, a));
+        let here = active.iter().filter(|it| {
+            it.between == (a, b) || (it.between == (b, a) && it.fault != LinkFault::Stalled)
+        });
         here.map(|it| it.fault).collect()
     }
 }
@@ -100,11 +103,12 @@ impl NetworkFaults for LinkFaults {
                 LinkFault::Silent if chance < 3 => {
                     (|it| &mut it.connections_silent, Fate::Swallowed)
                 }
+                LinkFault::Stalled => (|it| &mut it.connections_stalled, Fate::Swallowed),
                 _ => continue,
             };
             let mut facts = self.world.lock();
             *count(&mut facts.coverage) += 1;
-            facts.note(|| format!("{fate:?} from {} to {}", ends.0, ends.1));
+            facts.note(|| format!("{fate:?} on a connection from {} to {}", ends.0, ends.1));
             return fate;
         }
         Fate::Sent

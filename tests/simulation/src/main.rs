@@ -13,6 +13,7 @@
 mod coverage;
 mod disk;
 mod faults;
+mod lasting_fault;
 mod leases;
 mod link_faults;
 mod load;

@@ -117,7 +117,9 @@ async fn run_command(
         Command::MoveLeader(to) => consensus.move_leader(*to).await,
         Command::ChangeMembers(change) => consensus.change_members(change).await.map(drop),
         Command::Write => {
-            while !load::write_once(&world, at, &consensus, b"last", 10).await {
+            while !load::write_once(&world, at, &consensus, b"last", 10).await
+                || consensus.read_barrier().await.is_err()
+            {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
             Ok(())

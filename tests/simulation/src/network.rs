@@ -160,6 +160,13 @@ impl Network {
         self.held.push((until, a, b));
     }
 
+    /// Stalls the connections that `from` dials to `to`, until all faults end.
+    pub fn stall(&mut self, sim: &Sim<'_>, from: usize, to: usize) {
+        let between = (sim.lookup(Plan::host(from)), sim.lookup(Plan::host(to)));
+        self.link_faults
+            .start(LinkFault::Stalled, between, u64::MAX);
+    }
+
     /// Starts a connection fault between two hosts.
     pub fn disturb(
         &mut self,

@@ -129,6 +129,11 @@ impl Plan {
         }
     }
 
+    /// The time after which the members have noticed a fault of the network.
+    pub fn settling_ms(&self) -> u64 {
+        3 * self.election.as_millis() as u64
+    }
+
     /// The time in which the cluster must recover after all faults have ended.
     pub fn recovery_ms(&self) -> u64 {
         60_000

@@ -17,6 +17,7 @@
 //! | no lease ends early, and none is renewed after its end | [`leases`](crate::leases) |
 //! | no member stops without a fault, and no task panics | `run::restart_halted`, `run::step` |
 //! | after all faults: one leader, writes through every member, equal stores | `run::has_recovered` |
+//! | a majority that can talk serves while the fault lasts | [`lasting_fault`](crate::lasting_fault) |
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Runs one seed: faults are injected for a while, then the cluster must recover.
+//! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must serve under a fault that lasts.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use turmoil::Sim;
 use crate::coverage::Coverage;
 use crate::disk::Disk;
 use crate::faults::{ALARM_CHECK_MS, Faults, clear_alarms, crash};
+use crate::lasting_fault::LastingFault;
 use crate::leases::SimulatedClock;
 use crate::log_capture;
 use crate::member;
@@ -22,6 +23,8 @@ const STATUS_INTERVAL_MS: u64 = 20;
 const COMPARE_INTERVAL_MS: u64 = 500;
 /// The longest clean stop: the leader hands over, pending proposals are answered, and the disk may be slow.
 const STOP_TIMEOUT_MS: u64 = 20_000;
+/// The time for service under a lasting fault: a write that was lost with its connection times out first.
+const SERVICE_TIMEOUT_MS: u64 = 20_000;
 
 /// The result of a run.
 pub struct Report {
@@ -72,6 +75,10 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
                 .violated(format!("the cluster does not recover in time: {members}"));
         }
     }
+    if has_no_violation(&world) {
+        let fault = LastingFault::start(&world, &mut faults.network, &sim);
+        check_service(&world, &mut sim, dirs.path(), &fault);
+    }
     world.lock().check_acked();
     let hosts = world.lock().hosts.len();
     for at in 0..hosts {
@@ -90,6 +97,35 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
         coverage: facts.coverage.clone(),
         violations: facts.violations.clone(),
     })
+}
+
+/// Lets the fault take effect, then requires a write and a read through the members that must serve.
+fn check_service(world: &World, sim: &mut Sim<'_>, dirs: &Path, fault: &LastingFault) {
+    let (settled, members) = {
+        let mut facts = world.lock();
+        for host in &mut facts.hosts {
+            host.final_write_done = false;
+        }
+        (facts.now_ms + facts.plan.settling_ms(), facts.up())
+    };
+    while world.lock().now_ms < settled {
+        step(world, sim, dirs);
+    }
+    for at in members {
+        world.lock().send(at, Command::Write);
+    }
+    while has_no_violation(world) && !fault.is_served(&world.lock()) {
+        step(world, sim, dirs);
+        // A member whose disk was full raises its alarm again at a later flush if the first proposal was lost.
+        if world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
+            clear_alarms(world);
+        }
+        if world.lock().now_ms > settled + SERVICE_TIMEOUT_MS {
+            let members = describe_members(world);
+            let what = format!("a majority that can talk does not serve: {members}");
+            world.lock().violated(what);
+        }
+    }
 }
 
 /// Creates the directory in memory if possible, because the store syncs each commit.

@@ -85,7 +85,7 @@ pub struct Running {
 pub enum Command {
     MoveLeader(u64),
     ChangeMembers(MemberChange),
-    /// Repeat a write until it is acknowledged.
+    /// Repeat a write and a linearizable read until both are answered.
     Write,
     /// Stop cleanly, as after SIGTERM.
     Stop,

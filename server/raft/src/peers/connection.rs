@@ -15,14 +15,14 @@ use bytes::BytesMut;
 use keystead_proto::peer::{Answer, Appended, Ask, Nothing, answer, ask};
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
-use tokio::io::{AsyncWriteExt as _, ReadHalf, WriteHalf};
+use tokio::io::{AsyncWriteExt as _, WriteHalf};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::dial::connect;
-use super::frame::{self, FrameReader};
-use super::handshake::{HandshakeError, handshake};
-use super::socket::Socket;
+use super::connect::connect;
+use super::frame;
+use super::handshake::HandshakeError;
+use super::socket::{OpenConnection, Socket};
 use super::translate;
 use super::{Purpose, Shared};
 use crate::metrics::{InProgress, PeerMetrics};
@@ -199,42 +199,6 @@ impl Waiter {
     }
 }
 
-/// An open connection, after the handshake.
-pub(super) struct OpenConnection {
-    pub(super) frames: FrameReader<ReadHalf<Box<dyn Socket>>>,
-    pub(super) writer: WriteHalf<Box<dyn Socket>>,
-}
-
-/// Connects to the first peer URL of `target` at which that member answers.
-pub(super) async fn dial(
-    shared: &Shared,
-    target: u64,
-    purpose: Purpose,
-) -> Result<OpenConnection, HandshakeError> {
-    let mut failed = io::Error::other("the member's peer URLs are not known").into();
-    for url in shared.member_state.addresses.of(target) {
-        let dialling = dial_at(&url, shared, target, purpose);
-        match timeout(shared.timing.dial, dialling).await {
-            Ok(Ok(connection)) => return Ok(connection),
-            Ok(Err(error)) => failed = error,
-            Err(_) => failed = io::Error::from(io::ErrorKind::TimedOut).into(),
-        }
-    }
-    Err(failed)
-}
-
-async fn dial_at(
-    url: &str,
-    shared: &Shared,
-    target: u64,
-    purpose: Purpose,
-) -> Result<OpenConnection, HandshakeError> {
-    let (reader, mut writer) = tokio::io::split(connect(url, shared.tls.as_ref()).await?);
-    let mut frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
-    handshake(shared.me, target, purpose.wire(), &mut frames, &mut writer).await?;
-    Ok(OpenConnection { frames, writer })
-}
-
 /// Writes as much as the socket accepts now. TLS may accept more than its socket; `unflushed` is then true
 /// and the rest must be flushed. The future can be dropped at any time.
 async fn write(
@@ -278,7 +242,7 @@ impl ConnectionTask {
                 command.refuse(error);
                 continue;
             }
-            match dial(&self.shared, self.target, self.purpose).await {
+            match connect(&self.shared, self.target, self.purpose.wire()).await {
                 Ok(connection) => {
                     tracing::info!(
                         peer = format!("{:016x}", self.target),
@@ -335,6 +299,8 @@ impl ConnectionTask {
     /// Sends requests and receives answers until the connection breaks. Returns the reason.
     async fn exchange(&mut self, connection: OpenConnection, first: Command) -> String {
         let mut exchange = Exchange {
+            target: self.target,
+            shared: self.shared.clone(),
             out: BytesMut::new(),
             waiters: HashMap::new(),
             last_received: Instant::now(),
@@ -357,6 +323,8 @@ impl ConnectionTask {
 
 /// The messages on one open connection.
 struct Exchange {
+    target: u64,
+    shared: Arc<Shared>,
     out: BytesMut,
     waiters: HashMap<u64, Waiter>,
     last_received: Instant,
@@ -441,6 +409,7 @@ impl Exchange {
                     self.waiters.remove(&id);
                 }
             }
+            (_, answer::What::DialBack(_)) => self.shared.dial_backs.request(self.target),
             (_, what) => {
                 if let Some(Waiter::Call(answer)) = self.waiters.remove(&id) {
                     // The caller may have stopped waiting.

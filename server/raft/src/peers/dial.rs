@@ -16,7 +16,7 @@ pub(crate) async fn connect(url: &str, tls: Option<&PeerTls>) -> io::Result<Box<
         Some(("http", authority)) if simulated() => {
             let stream = turmoil::net::TcpStream::connect(authority).await?;
             Ok(Box::new(
-                crate::simulation::faulty_connection::FaultyConnection::over(stream)?,
+                crate::simulation::faulty_connection::FaultyConnection::dialled(stream)?,
             ))
         }
         Some(("http", authority)) => Ok(Box::new(connect_tcp(authority).await?)),

@@ -46,6 +46,7 @@ where
         from: me.member_id,
         to,
         line: line.into(),
+        dials_back: true,
     };
     send(writer, &hello).await?;
     let welcome = frames.next().await?;
@@ -140,6 +141,7 @@ mod tests {
             from: 1,
             to: 2,
             line: Line::Log.into(),
+            ..Hello::default()
         };
         assert_eq!(refusal(&right, ME), None);
         let inquiry = Hello {

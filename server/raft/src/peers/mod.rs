@@ -9,12 +9,14 @@
 //!
 //! A member dials every other member for calls (votes, heartbeats, pings, forwarded requests). While it leads, it also dials them
 //! for the log, so that a heartbeat never waits behind a megabyte of entries. Answers return on the connection of the
-//! request.
+//! request. A member that cannot be dialled is asked to dial back (`dial_back.rs`).
 //! All connections are tasks on the core thread, so a message reaches openraft, and leaves it, without waking another
 //! thread. For a single write those wake-ups were most of a cluster's cost.
 
+mod connect;
 mod connection;
 mod dial;
+mod dial_back;
 pub(crate) mod encryption;
 mod frame;
 mod handshake;
@@ -52,6 +54,7 @@ use crate::data_dir::Identity;
 use crate::member_state::MemberState;
 use crate::task::boxed;
 use connection::PeerConnection;
+use dial_back::DialBacks;
 
 /// How long a peer may take to answer on the log's connection: its disk may be slow.
 const LOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,6 +75,7 @@ pub(crate) struct Shared {
     timing: Timing,
     member_state: Arc<MemberState>,
     observer: Arc<dyn Observer>,
+    dial_backs: DialBacks,
     /// A snapshot that was received in part. At most one snapshot is received at a time.
     partial_snapshot: tokio::sync::Mutex<Option<serve::PartialSnapshot>>,
     /// The number of snapshots that were started. When it grows, the transfer in progress stops in favour of the new one.
@@ -94,6 +98,7 @@ impl Shared {
             },
             member_state,
             observer,
+            dial_backs: DialBacks::new(),
             partial_snapshot: tokio::sync::Mutex::default(),
             snapshots_started: watch::Sender::default(),
         }
@@ -180,5 +185,14 @@ impl Peers {
     /// How long the connection to a member has been open without interruption; `None` if it is not open.
     pub(crate) fn connected_for(&self, target: u64) -> Option<Duration> {
         self.connections(target).calls.open_for()
+    }
+
+    /// The members to which a connection for calls is open.
+    pub(crate) fn connected(&self) -> Vec<u64> {
+        let connections = self.connections.lock();
+        let open = connections
+            .iter()
+            .filter(|(_, it)| it.calls.open_for().is_some());
+        open.map(|(id, _)| *id).collect()
     }
 }

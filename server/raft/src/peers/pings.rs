@@ -11,11 +11,11 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use super::Peers;
 use crate::raft_handle::Raft;
+use crate::task::spawn;
 
 /// Pings all other members once per `interval`. Runs until it is dropped.
 pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
     loop {
-        tokio::time::sleep(interval).await;
         let others: Vec<u64> = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -23,17 +23,17 @@ pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
             let ids = members.map(|(id, _)| *id);
             ids.filter(|id| *id != metrics.id).collect()
         };
-        let pings = others.into_iter().map(|other| {
+        for other in others {
             let connections = peers.connections(other);
-            // The answer does not matter: the connection itself notices a silent peer.
-            async move {
+            // The answer does not matter. The connection itself notices a silent peer, and then ends the call.
+            spawn(async move {
                 connections
                     .calls
                     .call(ask::What::Ping(Nothing {}))
                     .await
                     .ok()
-            }
-        });
-        futures::future::join_all(pings).await;
+            });
+        }
+        tokio::time::sleep(interval).await;
     }
 }

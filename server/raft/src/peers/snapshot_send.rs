@@ -16,8 +16,9 @@ use keystead_proto::peer::{
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
-use super::connection::{OpenConnection, dial};
+use super::connect::connect;
 use super::handshake::HandshakeError;
+use super::socket::OpenConnection;
 use super::{Purpose, Shared, frame, translate};
 use crate::blocking::{run_blocking, simulated};
 use crate::metrics::PeerMetrics;
@@ -63,7 +64,7 @@ pub(super) async fn send(
     vote: Vote,
     snapshot: Snapshot,
 ) -> Result<Vote, SendError> {
-    let mut connection = dial(&shared, target, Purpose::Snapshot).await?;
+    let mut connection = connect(&shared, target, Purpose::Snapshot.wire()).await?;
     let metrics = shared.member_state.metrics.peer(target);
     connection.frames.count(metrics.clone());
     let SnapshotData::Here(store) = snapshot.snapshot else {

@@ -17,7 +17,7 @@ thread_local! {
     static FAULTS: RefCell<Option<Rc<dyn NetworkFaults>>> = const { RefCell::new(None) };
 }
 
-/// The address of the own host and that of the other one.
+/// The address of the host that dialled, and that of the one that accepted.
 pub type Endpoints = (IpAddr, IpAddr);
 
 /// What happens to a write.
@@ -70,13 +70,24 @@ pub(crate) struct FaultyConnection {
 impl FaultyConnection {
     /// # Errors
     /// The stream is closed.
-    pub(crate) fn over(stream: TcpStream) -> io::Result<Self> {
+    pub(crate) fn dialled(stream: TcpStream) -> io::Result<Self> {
         let endpoints = (stream.local_addr()?.ip(), stream.peer_addr()?.ip());
-        Ok(Self {
+        Ok(Self::between(endpoints, stream))
+    }
+
+    /// # Errors
+    /// The stream is closed.
+    pub(crate) fn accepted(stream: TcpStream) -> io::Result<Self> {
+        let endpoints = (stream.peer_addr()?.ip(), stream.local_addr()?.ip());
+        Ok(Self::between(endpoints, stream))
+    }
+
+    fn between(endpoints: Endpoints, stream: TcpStream) -> Self {
+        Self {
             stream,
             endpoints,
             send_state: SendState::Open,
-        })
+        }
     }
 }
 

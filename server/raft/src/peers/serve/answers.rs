@@ -55,14 +55,16 @@ fn is_deferrable(answer: &Answer) -> bool {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
-    use keystead_proto::peer::Nothing;
+    use keystead_proto::peer::{Nothing, Pong};
     use tokio::io::{AsyncReadExt as _, DuplexStream};
     use tokio::task::yield_now;
 
     use super::*;
 
     const TAKEN: answer::What = answer::What::Taken(Nothing {});
-    const PING: answer::What = answer::What::Ping(Nothing {});
+    const PING: answer::What = answer::What::Ping(Pong {
+        connected: Vec::new(),
+    });
 
     /// Starts a writer. Returns the far end of its socket, and a function that sends it an answer.
     fn start_writer(patience: Duration) -> (DuplexStream, impl AsyncFn(answer::What)) {

@@ -76,7 +76,8 @@ impl Port {
             #[cfg(feature = "simulation")]
             Self::Simulated(listener) => {
                 let (stream, _) = listener.accept().await?;
-                let socket = crate::simulation::faulty_connection::FaultyConnection::over(stream)?;
+                let socket =
+                    crate::simulation::faulty_connection::FaultyConnection::accepted(stream)?;
                 Ok(Accepted::Plain(Box::new(socket)))
             }
         }

@@ -17,8 +17,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use keystead_proto::peer::{
-    self, Answer, Append, Ask, Ballot, Forward, Hello, Line, Nothing, ReadIndex, Reason, Refused,
-    Roster, Transfer, Welcome, answer, ask,
+    self, Answer, Append, Ask, Ballot, Forward, Hello, Line, Nothing, Pong, ReadIndex, Reason,
+    Refused, Roster, Transfer, Welcome, answer, ask,
 };
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -28,11 +28,11 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::Shared;
-use super::frame::{self, FrameReader};
+use super::frame::FrameReader;
 use super::handshake::{refusal, send, welcome};
-use super::socket::Socket;
+use super::socket::{OpenConnection, Socket};
 use super::translate::{self, AppendResult};
+use super::{Peers, Shared, connect};
 use crate::flusher;
 use crate::install_marker::InstallMarker;
 use crate::log_storage::LogReader;
@@ -78,6 +78,7 @@ pub(crate) struct ServerContext {
 
 struct PeerServer {
     shared: Arc<Shared>,
+    peers: Peers,
     context: ServerContext,
     /// Held while a hash is computed, so that only one runs at a time.
     hashing: tokio::sync::Mutex<()>,
@@ -85,9 +86,10 @@ struct PeerServer {
 }
 
 /// Serves all connections. Runs until it is dropped.
-pub(crate) async fn all(shared: Arc<Shared>, context: ServerContext, listeners: Vec<PeerListener>) {
+pub(crate) async fn all(peers: Peers, context: ServerContext, listeners: Vec<PeerListener>) {
     let server = Arc::new(PeerServer {
-        shared,
+        shared: peers.shared.clone(),
+        peers,
         context,
         hashing: tokio::sync::Mutex::default(),
         connection_limit: Arc::default(),
@@ -99,9 +101,7 @@ pub(crate) async fn all(shared: Arc<Shared>, context: ServerContext, listeners: 
             Err(error) => tracing::error!(%error, "cannot listen on a peer port"),
         }
     }
-    while ports.join_next().await.is_some() {}
-    // The member still needs its own connections to others, so this must not return.
-    std::future::pending().await
+    dial_back_all(server).await;
 }
 
 async fn accept_all(server: Arc<PeerServer>, port: Port) {
@@ -110,20 +110,12 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
         while connections.try_join_next().is_some() {}
         match port.accept().await {
             Ok(accepted) => {
-                let (server, permit) = (server.clone(), server.connection_limit.admit());
-                connections.spawn(boxed(async move {
-                    let connection = async {
-                        let socket = accepted.open(server.shared.tls.as_ref()).await?;
-                        connection(server, &permit, socket).await
-                    };
-                    let ended = tokio::select! {
-                        ended = connection => ended,
-                        () = permit.displaced() => Err(io::Error::other("a newer connection took its place")),
-                    };
-                    if let Err(error) = ended {
-                        tracing::debug!(%error, "a connection from a peer ended");
-                    }
-                }));
+                let shared = server.shared.clone();
+                let opening = async move {
+                    let socket = accepted.open(shared.tls.as_ref()).await?;
+                    Ok(OpenConnection::over(socket))
+                };
+                connections.spawn(boxed(serve(server.clone(), opening)));
             }
             Err(error) => {
                 tracing::warn!(%error, "could not accept a connection from a peer");
@@ -133,15 +125,49 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
     }
 }
 
+/// Dials the members that ask for it, and serves these connections like accepted ones. Never returns.
+async fn dial_back_all(server: Arc<PeerServer>) {
+    let mut connections = JoinSet::new();
+    loop {
+        let member = server.shared.dial_backs.next_request().await;
+        while connections.try_join_next().is_some() {}
+        let shared = server.shared.clone();
+        let opening = async move {
+            let dialled = connect::directly(&shared, member, Line::DialBack).await;
+            dialled.map_err(io::Error::other)
+        };
+        connections.spawn(boxed(serve(server.clone(), opening)));
+    }
+}
+
+/// Counts a connection at once, and returns the task that opens and serves it.
+fn serve(
+    server: Arc<PeerServer>,
+    opening: impl Future<Output = io::Result<OpenConnection>>,
+) -> impl Future<Output = ()> {
+    let permit = server.connection_limit.admit();
+    async move {
+        let serving = async { connection(server, &permit, opening.await?).await };
+        let ended = tokio::select! {
+            ended = serving => ended,
+            () = permit.displaced() => Err(io::Error::other("a newer connection took its place")),
+        };
+        if let Err(error) = ended {
+            tracing::debug!(%error, "a connection from a peer ended");
+        }
+    }
+}
+
 type Reader = FrameReader<ReadHalf<Box<dyn Socket>>>;
 
 async fn connection(
     server: Arc<PeerServer>,
     permit: &ConnectionPermit,
-    socket: Box<dyn Socket>,
+    OpenConnection {
+        mut frames,
+        mut writer,
+    }: OpenConnection,
 ) -> io::Result<()> {
-    let (reader, mut writer) = tokio::io::split(socket);
-    let mut frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
     let hello = timeout(HANDSHAKE_TIMEOUT, frames.next::<Hello>()).await??;
     let Some(hello) = hello else { return Ok(()) };
     let refused = refusal(&hello, server.shared.me);
@@ -165,6 +191,11 @@ async fn connection(
     if is_refused || removed {
         return Ok(());
     }
+    if hello.line() == Line::DialBack {
+        let connection = OpenConnection { frames, writer };
+        server.shared.dial_backs.deliver(hello.from, connection);
+        return Ok(());
+    }
     permit.identify(hello.from, hello.line());
     frames.accept_large_frames();
     let metrics = server.shared.member_state.metrics.peer(hello.from);
@@ -173,7 +204,7 @@ async fn connection(
     let (answers, written) = mpsc::channel(WAITING_ANSWERS);
     let serving = async {
         match hello.line() {
-            Line::Calls => calls(server, hello.from, frames, answers).await,
+            Line::Calls => calls(server, &hello, frames, answers).await,
             Line::Log => log(server, frames, answers).await,
             Line::Snapshot => snapshot::receive(&server, &metrics, frames, answers).await,
             Line::Hash => hash::answer_all(&server, frames, answers).await,
@@ -197,10 +228,12 @@ fn disconnected() -> io::Error {
 
 async fn calls(
     server: Arc<PeerServer>,
-    from: u64,
+    hello: &Hello,
     mut frames: Reader,
     answers: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
+    let from = hello.from;
+    let mut is_first = true;
     let room = Arc::new(Semaphore::new(MAX_CALLS));
     let mut asked = JoinSet::new();
     loop {
@@ -216,6 +249,9 @@ async fn calls(
         let is_question = matches!(what, ask::What::Ping(_) | ask::What::Ballot(_));
         if is_question && server.context.reader.was_removed(from) {
             return Err(disconnected());
+        }
+        if hello.dials_back && (std::mem::take(&mut is_first) || is_question) {
+            server.shared.dial_backs.heard(from, &answers);
         }
         while asked.try_join_next().is_some() {}
         let answering = server.clone();
@@ -266,7 +302,7 @@ async fn log(
                 id,
                 what: Some(ask::What::Ping(_)),
             }) => {
-                let what = Some(answer::What::Ping(Nothing {}));
+                let what = Some(answer::What::Ping(Pong::default()));
                 answers
                     .send(Answer { id, what })
                     .await
@@ -368,7 +404,9 @@ impl PeerServer {
             ask::What::Append(append) => self.append(append).await,
             ask::What::Ballot(ballot) => self.vote(&ballot).await,
             ask::What::Transfer(transfer) => self.transfer(&transfer).await,
-            ask::What::Ping(nothing) => Ok(answer::What::Ping(nothing)),
+            ask::What::Ping(_) => Ok(answer::What::Ping(Pong {
+                connected: self.peers.connected(),
+            })),
             ask::What::ReadIndex(asked) => self.read_index(from, asked).await,
             ask::What::Backing(vote) => self.confirm_vote(vote),
             ask::What::Forward(forward) => self.forward(forward).await,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use keystead_mvcc::{Cut, Import, Imported, Revision, Row, Table, TableEntry};
 use keystead_proto::peer::{
-    Answer, Ask, Nothing, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
+    Answer, Ask, Pong, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
     answer, ask,
 };
 use tokio::sync::mpsc;
@@ -221,7 +221,7 @@ async fn with_progress<T>(
     loop {
         match timeout(PROGRESS_INTERVAL, &mut work).await {
             Ok(done) => return Ok(done),
-            Err(_) => answer(answers, answer::What::Ping(Nothing {})).await?,
+            Err(_) => answer(answers, answer::What::Ping(Pong::default())).await?,
         }
     }
 }

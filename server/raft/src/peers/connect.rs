@@ -1,0 +1,76 @@
+//! Gets a connection to a member, with its handshake done: by dialling it, or by asking it to dial back.
+
+use std::io;
+use std::pin::pin;
+
+use keystead_proto::peer::Line;
+use tokio::time::timeout;
+
+use super::Shared;
+use super::dial;
+use super::handshake::{HandshakeError, handshake};
+use super::socket::OpenConnection;
+
+/// Connects to `target`. If the dial fails or takes long, also asks `target` to dial back.
+pub(super) async fn connect(
+    shared: &Shared,
+    target: u64,
+    line: Line,
+) -> Result<OpenConnection, HandshakeError> {
+    let mut direct = pin!(directly(shared, target, line));
+    match timeout(shared.timing.election / 4, &mut direct).await {
+        // Invalid data is a refused certificate or another protocol, which the operator must correct.
+        Ok(Err(HandshakeError::Io(error))) if error.kind() != io::ErrorKind::InvalidData => {
+            let connection = by_dial_back(shared, target, line).await;
+            connection.ok_or(error.into())
+        }
+        Ok(dialled) => dialled,
+        Err(_) => tokio::select! {
+            dialled = direct => dialled,
+            Some(connection) = by_dial_back(shared, target, line) => Ok(connection),
+        },
+    }
+}
+
+/// Connects to the first peer URL of `target` at which that member answers.
+pub(super) async fn directly(
+    shared: &Shared,
+    target: u64,
+    line: Line,
+) -> Result<OpenConnection, HandshakeError> {
+    let mut failed = io::Error::other("the member's peer URLs are not known").into();
+    for url in shared.member_state.addresses.of(target) {
+        let dialling = async {
+            let socket = dial::connect(&url, shared.tls.as_ref()).await?;
+            greet(shared, target, line, OpenConnection::over(socket)).await
+        };
+        match timeout(shared.timing.dial, dialling).await {
+            Ok(Ok(connection)) => return Ok(connection),
+            Ok(Err(error)) => failed = error,
+            Err(_) => failed = io::Error::from(io::ErrorKind::TimedOut).into(),
+        }
+    }
+    Err(failed)
+}
+
+async fn by_dial_back(shared: &Shared, target: u64, line: Line) -> Option<OpenConnection> {
+    let connection = shared.dial_backs.ask(target, shared.timing.dial).await?;
+    let greeting = greet(shared, target, line, connection);
+    let connection = timeout(shared.timing.dial, greeting).await.ok()?.ok()?;
+    tracing::warn!(
+        peer = format!("{target:016x}"),
+        "could not dial a peer, so it dialled back; check its peer URLs and the network"
+    );
+    Some(connection)
+}
+
+async fn greet(
+    shared: &Shared,
+    target: u64,
+    line: Line,
+    mut connection: OpenConnection,
+) -> Result<OpenConnection, HandshakeError> {
+    let OpenConnection { frames, writer } = &mut connection;
+    handshake(shared.me, target, line, frames, writer).await?;
+    Ok(connection)
+}

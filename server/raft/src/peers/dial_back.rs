@@ -1,0 +1,100 @@
+//! Lets a member use connections that the other side dialled, when it cannot dial that member itself.
+//!
+//! ```text
+//!  A cannot dial B     A ── Answer::DialBack ─────────► B    on the connection for calls that B has opened
+//!                      A ◄─ Hello(Line::DialBack) ───── B    on a new connection
+//!                      A ── Hello(the wanted line) ───► B    from here on as if A had dialled
+//! ```
+//!
+//! So two members can talk if either can dial the other. Otherwise the followers of a leader whose port stalls would hear its
+//! heartbeats, and could neither use it nor replace it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use keystead_proto::peer::{Answer, Nothing, answer};
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::socket::OpenConnection;
+
+/// Requests of other members that wait for this one to dial. A member asks once for each of its few connections.
+const WAITING_REQUESTS: usize = 32;
+
+/// Both roles of this member: it asks others to dial back, and they ask it.
+pub(super) struct DialBacks {
+    callers: Mutex<BTreeMap<u64, Caller>>,
+    requests: mpsc::Sender<u64>,
+    requested: tokio::sync::Mutex<mpsc::Receiver<u64>>,
+}
+
+/// A member that dialled this one.
+#[derive(Default)]
+struct Caller {
+    /// The answers on its connection for calls. `None` after it ignored a request, until it is heard again.
+    answers: Option<mpsc::WeakSender<Answer>>,
+    /// The dials that wait for a connection from it.
+    waiting: VecDeque<oneshot::Sender<OpenConnection>>,
+}
+
+impl DialBacks {
+    pub(super) fn new() -> Self {
+        let (requests, requested) = mpsc::channel(WAITING_REQUESTS);
+        Self {
+            callers: Mutex::default(),
+            requests,
+            requested: requested.into(),
+        }
+    }
+
+    /// Notes that `member` is alive and reads `answers`.
+    pub(super) fn heard(&self, member: u64, answers: &mpsc::Sender<Answer>) {
+        self.callers.lock().entry(member).or_default().answers = Some(answers.downgrade());
+    }
+
+    /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none comes within `patience`.
+    pub(super) async fn ask(&self, member: u64, patience: Duration) -> Option<OpenConnection> {
+        let (deliver, delivered) = oneshot::channel();
+        {
+            let mut callers = self.callers.lock();
+            let caller = callers.get_mut(&member)?;
+            let what = Some(answer::What::DialBack(Nothing {}));
+            let answers = caller.answers.as_ref()?.upgrade()?;
+            answers.try_send(Answer { id: 0, what }).ok()?;
+            caller.waiting.retain(|dial| !dial.is_closed());
+            caller.waiting.push_back(deliver);
+        }
+        let Ok(connection) = timeout(patience, delivered).await else {
+            // The connection of a dead host stays open, and must not delay every dial.
+            self.callers.lock().get_mut(&member)?.answers = None;
+            return None;
+        };
+        connection.ok()
+    }
+
+    /// Passes a connection from `member` to the dial that has waited longest. Closes it if none waits any more.
+    pub(super) fn deliver(&self, member: u64, mut connection: OpenConnection) {
+        let mut callers = self.callers.lock();
+        let Some(caller) = callers.get_mut(&member) else {
+            return;
+        };
+        while let Some(dial) = caller.waiting.pop_front() {
+            match dial.send(connection) {
+                Ok(()) => return,
+                Err(unused) => connection = unused,
+            }
+        }
+    }
+
+    /// Notes that `member` asks this one to dial it. If too many requests wait, it asks again later.
+    pub(super) fn request(&self, member: u64) {
+        self.requests.try_send(member).ok();
+    }
+
+    /// Waits for the next member that asks this one to dial it.
+    pub(super) async fn next_request(&self) -> u64 {
+        let next = self.requested.lock().await.recv().await;
+        next.expect("this value holds a sender")
+    }
+}
