@@ -15,6 +15,7 @@
 //! - `shell`: locks and jobs from the shell, and servers that do not run.
 //! - `space`: a full disk.
 //! - `tls`: servers with certificates.
+//! - `upgrade`: members of older and newer releases.
 
 mod backup;
 mod bounds;
@@ -31,3 +32,4 @@ mod power;
 mod shell;
 mod space;
 mod tls;
+mod upgrade;

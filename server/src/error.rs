@@ -295,6 +295,9 @@ impl From<Refusal> for GrpcStatus {
             // etcd has no such error. The operator needs the text in the client's output as well as
             // in the log.
             Refusal::Storage(_) => Self::new(Code::Unknown, format!("etcdserver: {refusal}")),
+            Refusal::NotUnderstood(_) => {
+                Self::new(Code::FailedPrecondition, format!("etcdserver: {refusal}"))
+            }
         }
     }
 }

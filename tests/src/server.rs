@@ -210,6 +210,11 @@ impl Server {
         }
     }
 
+    /// Runs another binary from the next start on.
+    pub fn set_program(&mut self, program: &Path) {
+        program.clone_into(&mut self.program);
+    }
+
     /// Uses another port for clients from the next start on.
     pub fn move_elsewhere(&mut self) {
         self.client = free_address();

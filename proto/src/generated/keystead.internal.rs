@@ -2,7 +2,8 @@
 /// One log entry. It contains all requests that arrived while the previous entry was being synced.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Entry {
-    /// The version of the records' format. A member stops if it does not know the version.
+    /// The oldest format that has all of the records. The cluster uses at least this format from this entry on. A member
+    /// stops if it does not know the format.
     #[prost(uint32, tag = "1")]
     pub version: u32,
     /// The records are applied in order and independently: a refused one does not affect the others.

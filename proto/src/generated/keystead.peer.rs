@@ -18,6 +18,9 @@ pub struct Hello {
     /// The dialing member obeys `Answer.dial_back`.
     #[prost(bool, tag = "6")]
     pub dials_back: bool,
+    /// The newest format that the dialing member understands. 0 stands for 1.
+    #[prost(uint32, tag = "7")]
+    pub newest_format: u32,
 }
 /// The answer to a Hello.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -34,6 +37,12 @@ pub struct Welcome {
     /// The answer to an inquiry.
     #[prost(message, optional, tag = "4")]
     pub roster: ::core::option::Option<Roster>,
+    /// The newest format that the listener understands. 0 stands for 1.
+    #[prost(uint32, tag = "5")]
+    pub newest_format: u32,
+    /// The format that the cluster uses. Only a member of that cluster is told.
+    #[prost(uint32, tag = "6")]
+    pub cluster_format: u32,
 }
 /// The list of members that the listener knows.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -43,6 +52,9 @@ pub struct Roster {
     /// etcdserverpb.Member, each
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub members: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// The format that the cluster uses. 0 stands for 1.
+    #[prost(uint32, tag = "3")]
+    pub format: u32,
 }
 /// Raft's vote: the term, the candidate or leader, and whether a quorum has granted it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -336,7 +348,7 @@ pub struct Transferred {
 }
 /// Writes of the sender's clients, for the leader to add to the log. The answer says only whether they were added; their
 /// outcome is in the log.
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Forward {
     /// Only the leader of this term may accept the records.
     #[prost(uint64, tag = "1")]
@@ -346,8 +358,9 @@ pub struct Forward {
     pub origin: u64,
     #[prost(uint64, tag = "3")]
     pub number: u64,
-    #[prost(message, repeated, tag = "4")]
-    pub records: ::prost::alloc::vec::Vec<super::internal::Record>,
+    /// keystead.internal.Record, each. They stay encoded, so that the leader notices fields that it does not know.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// The content of an Ask's `request`: operations that only the leader can do.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -520,6 +533,8 @@ pub enum Reason {
     Compacted = 6,
     /// The receiver has not reached the revision yet.
     Future = 7,
+    /// Not every member understands one of the forwarded records. None of them is in the log.
+    NotUnderstood = 8,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -536,6 +551,7 @@ impl Reason {
             Self::UnknownRequest => "UNKNOWN_REQUEST",
             Self::Compacted => "COMPACTED",
             Self::Future => "FUTURE",
+            Self::NotUnderstood => "NOT_UNDERSTOOD",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -549,6 +565,7 @@ impl Reason {
             "UNKNOWN_REQUEST" => Some(Self::UnknownRequest),
             "COMPACTED" => Some(Self::Compacted),
             "FUTURE" => Some(Self::Future),
+            "NOT_UNDERSTOOD" => Some(Self::NotUnderstood),
             _ => None,
         }
     }

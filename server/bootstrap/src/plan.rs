@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use keystead_proto::etcdserverpb::Member;
-use keystead_raft::{Identity, Roster};
+use keystead_raft::{Format, Identity, NewerFormat, Roster};
 use tokio::sync::watch;
 
 use crate::config::{Config, Discovery};
@@ -40,6 +40,9 @@ pub enum BootstrapError {
          with --initial-cluster-state=existing"
     )]
     Bootstrapped(u64),
+    /// The running cluster uses a format that this release does not understand.
+    #[error(transparent)]
+    TooOld(#[from] NewerFormat),
     /// Discovery gave no initial cluster.
     #[error(transparent)]
     Discovery(#[from] DiscoveryError),
@@ -200,6 +203,9 @@ pub(crate) fn join(
     let others = named.iter().filter(|(name, _)| **name != config.name);
     let others: Vec<_> = others.flat_map(|(_, urls)| urls.clone()).collect();
     let bootstrap_from = |roster: &Roster| {
+        if roster.format > Format::NEWEST {
+            return Err(NewerFormat(roster.format).into());
+        }
         let bootstrap = Bootstrap {
             identity: find_ids(config, &named, roster)?,
             initial_members: Vec::new(),
@@ -356,6 +362,7 @@ mod tests {
             ..Member::default()
         };
         Roster {
+            format: Format::FIRST,
             cluster_id: 0xc1,
             members: members.iter().map(member).collect(),
         }

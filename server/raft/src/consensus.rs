@@ -30,7 +30,7 @@ use crate::metrics::Metrics;
 use crate::open::{self, Parts, StartError};
 use crate::peers::{self, PeerListener, Peers};
 use crate::proposal_queue::ProposalQueue;
-use crate::raft_handle::Raft;
+use crate::raft_handle::{Raft, member_ids};
 use crate::reads::{self, Reads};
 use crate::replies::Waiters;
 use crate::space;
@@ -148,7 +148,12 @@ impl Consensus {
                 slow_apply: config.slow_apply,
             },
         );
-        let peer_shared = peers::Shared::new(&config, member_state.clone(), observer.clone());
+        let peer_shared = peers::Shared::new(
+            &config,
+            member_state.clone(),
+            observer.clone(),
+            reader.clone(),
+        );
         let (reads, rounds) = reads::channel();
         let unflushed_limit_bytes = config.unflushed_limit_bytes;
         let (leader_lost, election_timeout) =
@@ -202,10 +207,11 @@ impl Consensus {
     }
 
     /// Proposes records, each with a token that the sink chooses. Never blocks. Each token is answered once, with the result
-    /// or a refusal. After [`Refusal::TooManyRequests`] and [`Refusal::NoLeader`], the record was not proposed. After
+    /// or a refusal. After [`Refusal::TooManyRequests`], [`Refusal::NotUnderstood`] and [`Refusal::NoLeader`], the record was not proposed. After
     /// [`Refusal::Timeout`], [`Refusal::LeaderLost`], [`Refusal::ConnectionLost`], [`Refusal::LeaderChanged`] and
     /// [`Refusal::Stopped`], it may have been applied or may still be.
     pub fn propose(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>) {
+        let batch = self.understood(sink, batch);
         let unflushed = self.0.member_state.unflushed_bytes();
         if let Some(room) = self.0.unflushed_limit_bytes.checked_sub(unflushed) {
             return self.0.queue.push(sink, batch, room);
@@ -222,7 +228,25 @@ impl Consensus {
     /// in that term, all records are refused with [`Refusal::NoLeader`], and no other leader proposes them.
     pub fn propose_in_term(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>, term: u64) {
         // Not limited by unflushed bytes: these records are few and small.
+        let batch = self.understood(sink, batch);
         self.0.queue.push_in_term(sink, batch, term, u64::MAX);
+    }
+
+    /// Returns the records that every member can apply, and refuses the others.
+    fn understood(
+        &self,
+        sink: &Arc<dyn ReplySink>,
+        mut batch: Vec<(u64, Record)>,
+    ) -> Vec<(u64, Record)> {
+        let agreement = &self.0.peers.shared.agreement;
+        batch.retain_mut(|(token, record)| {
+            let Err(refusal) = agreement.admit(record, || member_ids(&self.0.raft)) else {
+                return true;
+            };
+            sink.deliver(vec![(*token, Err(refusal))]);
+            false
+        });
+        batch
     }
 
     /// Like [`propose_in_term`](Self::propose_in_term) for one record. Returns its result.

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use keystead_proto::internal;
+use keystead_state::{Format, NewerFormat};
 use prost::Message;
 
 use crate::node::Node;
@@ -45,13 +46,16 @@ pub(crate) enum DecodeError {
     #[error("a membership with a voter that is not a member")]
     Membership,
     #[error(transparent)]
+    Newer(#[from] NewerFormat),
+    #[error(transparent)]
     Protobuf(#[from] prost::DecodeError),
 }
 
 /// Encodes records as one log entry. `origins` says which of them other members forwarded.
 pub(crate) fn command(records: Vec<internal::Record>, origins: Vec<internal::Origin>) -> Bytes {
+    let format = records.iter().map(Format::needed_by).max();
     let entry = internal::Entry {
-        version: VERSION,
+        version: format.unwrap_or_default().number(),
         records,
         origins,
     };
@@ -70,8 +74,10 @@ pub(crate) fn entry(mut stored: Bytes) -> Result<internal::Entry, DecodeError> {
         return Err(DecodeError::Kind(kind));
     }
     let entry = internal::Entry::decode(stored.split_off(1))?;
-    readable("log entry", entry.version, VERSION)?;
-    Ok(entry)
+    match Format::numbered(entry.version) {
+        format if format > Format::NEWEST => Err(NewerFormat(format).into()),
+        _ => Ok(entry),
+    }
 }
 
 /// Encodes the payload of any log entry.

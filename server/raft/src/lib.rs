@@ -23,6 +23,7 @@ macro_rules! failpoint {
     };
 }
 
+mod agreement;
 mod ballast;
 mod blocking;
 mod callbacks;
@@ -80,6 +81,7 @@ pub use config::Config;
 pub use consensus::Consensus;
 pub use data_dir::{DataDir, DataDirError, Identity};
 pub use halt::abort_on_panic;
+pub use keystead_state::{Format, NewerFormat};
 pub use membership::MemberChange;
 pub use open::StartError;
 pub use peers::{HashAnswer, HashError, PeerHash, PeerListener, PeerTls, Roster, ask_for_members};

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt as _};
 use keystead_mvcc::Store;
 use keystead_proto::internal::Record;
-use keystead_state::{Applied, Outcome, Reader, Requests, State, loggable};
+use keystead_state::{Applied, Format, Outcome, Reader, Requests, State, loggable};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
@@ -82,7 +82,8 @@ impl Machine {
             Payload::Normal(proposal) => {
                 let read = encoding::entry(proposal.stored).map_err(io::Error::other)?;
                 (origins, records) = (read.origins, read.records);
-                Requests::read(&records).map_err(io::Error::other)?
+                let requests = Requests::read(&records).map_err(io::Error::other)?;
+                requests.in_format(Format::numbered(read.version))
             }
             Payload::Blank => Requests::default(),
             Payload::Membership(membership) => {

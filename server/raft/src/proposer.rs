@@ -16,6 +16,7 @@ use keystead_state::{Outcome, Refusal};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use parking_lot::Mutex;
+use prost::Message as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -173,7 +174,9 @@ impl Proposer {
             term,
             origin: self.forwards.sender(),
             number,
-            records: records.map(|(_, record)| record.clone()).collect(),
+            records: records
+                .map(|(_, record)| record.encode_to_vec().into())
+                .collect(),
         });
         let (connections, returns) = (self.peers.connections(leader), self.returns.clone());
         self.forwards_in_flight += 1;
@@ -254,6 +257,7 @@ impl Proposer {
             Ok(answer::What::Refused(refused)) => match refused.reason() {
                 Reason::NotLeader => None,
                 Reason::TooMany => Some(Refusal::TooManyRequests),
+                Reason::NotUnderstood => Some(Refusal::NotUnderstood(refused.text.into())),
                 _ => return,
             },
             Ok(_) => return,

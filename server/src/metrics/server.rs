@@ -87,6 +87,16 @@ fn identity(member: &Member, families: &mut Families) {
             1.0,
         )],
     );
+    families.gauge(
+        "keystead_cluster_format",
+        "The format that the cluster uses. Releases that do not understand it cannot take part.",
+        member.reader.format().number().into(),
+    );
+    families.gauge(
+        "keystead_newest_format",
+        "The newest format that this release understands.",
+        keystead_state::Format::NEWEST.number().into(),
+    );
     let cluster_version = member.reader.cluster_version();
     families.gauges(
         "etcd_cluster_version",

@@ -19,8 +19,8 @@ use crate::error::{ApplyError, Fatal, OpenError};
 use crate::reader::{Reader, Shared};
 use crate::request::{Command, Request};
 use crate::{
-    AuthChange, LeaseChange, Limits, Refusal, Requests, alarm, auth, compaction, delete_range,
-    lease, put, quota, txn,
+    AuthChange, Format, LeaseChange, Limits, Refusal, Requests, alarm, auth, compaction,
+    delete_range, lease, put, quota, txn,
 };
 
 /// The replicated state, for its only writer.
@@ -131,8 +131,12 @@ impl State {
         requests: Requests,
     ) -> Result<Applied, Fatal> {
         let mut changes = Changes::default();
-        let mut outcomes = Vec::with_capacity(requests.0.len());
-        for command in requests.0 {
+        if requests.format > Format::FIRST {
+            let mut members = self.shared.members.write();
+            members.use_format(&mut self.writer, requests.format);
+        }
+        let mut outcomes = Vec::with_capacity(requests.commands.len());
+        for command in requests.commands {
             outcomes.push(self.outcome(command, position, &mut changes)?);
         }
         let sealed = self.writer.seal(position, applied);

@@ -25,7 +25,7 @@ impl CostEstimate<'_> {
     /// The number of keys. A range at an old revision within a transaction cannot be counted, and gives `u64::MAX`.
     pub(crate) fn keys(&self, requests: &Requests) -> u64 {
         sum(requests
-            .0
+            .commands
             .iter()
             .map(|command| self.request(&command.request)))
     }

@@ -3,6 +3,7 @@
 use keystead_mvcc::ReadError;
 
 use crate::Refusal;
+use crate::format::NewerFormat;
 use crate::nesting::Undecodable;
 use crate::table::MalformedEntry;
 
@@ -37,6 +38,9 @@ pub enum OpenError {
     /// An entry of a small table cannot be decoded.
     #[error(transparent)]
     Malformed(#[from] MalformedEntry),
+    /// A newer release has written the state.
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
 }
 
 /// Why applying a record failed.

@@ -1,4 +1,4 @@
-//! The members, the ids of removed members, the cluster version, and the downgrade in progress.
+//! The members, the ids of removed members, the cluster's format and version, and the downgrade in progress.
 //!
 //! Consensus decides who is a member, with which peer URLs and which role; a membership entry in the log brings the
 //! list. Each member publishes its own name and client URLs.
@@ -12,6 +12,8 @@
 //!                        value: the version as text
 //!                        key:   "downgrade", while one is in progress
 //!                        value: the target version as text
+//!                        key:   "format", unless it is the first
+//!                        value: its number, 4 bytes, big endian
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,11 +25,12 @@ use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Downgrade;
 use prost::Message;
 
-use crate::OpenError;
 use crate::table::{CLUSTER, MEMBER, MalformedEntry, REMOVED_MEMBER};
+use crate::{Format, NewerFormat, OpenError};
 
 const VERSION_KEY: &[u8] = b"version";
 const DOWNGRADE_KEY: &[u8] = b"downgrade";
+const FORMAT_KEY: &[u8] = b"format";
 /// The value of a removed member's entry: only its version.
 const REMOVED: &[u8] = &[1];
 
@@ -38,6 +41,7 @@ pub(crate) struct Members {
     removed: BTreeSet<u64>,
     cluster_version: Option<Arc<str>>,
     downgrade_target: Option<Arc<str>>,
+    format: Format,
 }
 
 impl Members {
@@ -58,8 +62,15 @@ impl Members {
             match &key[..] {
                 VERSION_KEY => loaded.cluster_version = Some(version()?),
                 DOWNGRADE_KEY => loaded.downgrade_target = Some(version()?),
+                FORMAT_KEY => match <[u8; 4]>::try_from(&value[..]) {
+                    Ok(number) => loaded.format = Format::numbered(u32::from_be_bytes(number)),
+                    Err(_) => return Err(MalformedEntry::new(CLUSTER, &key).into()),
+                },
                 _ => {}
             }
+        }
+        if loaded.format > Format::NEWEST {
+            return Err(NewerFormat(loaded.format).into());
         }
         Ok(loaded)
     }
@@ -78,6 +89,18 @@ impl Members {
 
     pub(crate) fn downgrade_target(&self) -> Option<Arc<str>> {
         self.downgrade_target.clone()
+    }
+
+    pub(crate) fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Moves the cluster to `format`, unless it uses that or a newer one.
+    pub(crate) fn use_format(&mut self, writer: &mut Writer, format: Format) {
+        if format > self.format {
+            writer.set(CLUSTER, FORMAT_KEY, Some(&format.number().to_be_bytes()));
+            self.format = format;
+        }
     }
 
     /// Replaces the list of members. Members that stay keep the name and client URLs that they have published.

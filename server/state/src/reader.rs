@@ -127,6 +127,11 @@ impl Reader {
         self.shared.members.read().cluster_version()
     }
 
+    /// The format that the cluster uses.
+    pub fn format(&self) -> crate::Format {
+        self.shared.members.read().format()
+    }
+
     /// The target version of the downgrade in progress.
     pub fn downgrade_target(&self) -> Option<Arc<str>> {
         self.shared.members.read().downgrade_target()

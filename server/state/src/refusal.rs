@@ -153,6 +153,9 @@ pub enum Refusal {
     /// This member could not read its storage, for the given reason.
     #[error("reading the store failed: {0}")]
     Storage(std::sync::Arc<str>),
+    /// Not every member understands the request, or another one that was forwarded with it. The text names the cause.
+    #[error("{0}")]
+    NotUnderstood(std::sync::Arc<str>),
     /// The member's queue is full. Try again later.
     #[error("the member's queue of requests is full")]
     TooManyRequests,

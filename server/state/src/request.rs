@@ -12,12 +12,17 @@ use prost::Message;
 use crate::Caller;
 use crate::auth::AuthRequest;
 use crate::error::Fatal;
+use crate::format::Format;
 use crate::member;
 use crate::nesting::{self, Undecodable};
 
 /// The decoded requests of a log entry, in order.
 #[derive(Default)]
-pub struct Requests(pub(crate) Vec<Command>);
+pub struct Requests {
+    pub(crate) commands: Vec<Command>,
+    /// The format of the entry.
+    pub(crate) format: Format,
+}
 
 /// A decoded record: the request and who made it.
 pub(crate) struct Command {
@@ -74,20 +79,28 @@ impl Requests {
     /// [`Fatal`] when this version cannot decode a record. The member must stop, because other members may have applied
     /// it.
     pub fn read(records: &[Record]) -> Result<Self, Fatal> {
-        records
-            .iter()
-            .map(command)
-            .collect::<Result<_, _>>()
-            .map(Self)
+        Ok(Self {
+            commands: records.iter().map(command).collect::<Result<_, _>>()?,
+            format: Format::FIRST,
+        })
+    }
+
+    /// Marks the entry as one of this format, which the cluster then uses.
+    pub fn in_format(self, format: Format) -> Self {
+        Self { format, ..self }
     }
 
     /// The request of an entry that changes the membership. `members` is the complete new list. Each member has its id,
     /// its peer URLs and its role, and the name that it has until it publishes one.
     pub fn membership(members: Vec<Member>) -> Self {
-        Self(vec![Command {
+        let command = Command {
             request: Request::Membership(members),
             requester: Requester::Member,
-        }])
+        };
+        Self {
+            commands: vec![command],
+            format: Format::FIRST,
+        }
     }
 }
 
@@ -100,51 +113,76 @@ fn command(record: &Record) -> Result<Command, Fatal> {
             auth_revision: record.auth_revision,
         }
     };
-    let request = request(record)?;
+    let request = request(record, &mut ())?;
     Ok(Command { request, requester })
 }
 
-fn request(record: &Record) -> Result<Request, Fatal> {
+/// Sees the message in a record's payload.
+pub(crate) trait Inspect {
+    fn decoded(&mut self, message: &impl Message);
+}
+
+impl Inspect for () {
+    fn decoded(&mut self, _: &impl Message) {}
+}
+
+pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Request, Fatal> {
     Ok(match record.kind() {
-        RecordKind::Put => Request::Put(decode(record)?),
-        RecordKind::DeleteRange => Request::DeleteRange(decode(record)?),
-        RecordKind::Txn => Request::Txn(
-            nesting::decode_txn(&record.payload).map_err(|error| undecodable(record, error))?,
-        ),
-        RecordKind::Compaction => Request::Compaction(decode(record)?),
-        RecordKind::LeaseGrant => Request::LeaseGrant(decode(record)?),
-        RecordKind::LeaseRevoke => Request::LeaseRevoke(decode(record)?),
-        RecordKind::LeaseCheckpoint => Request::LeaseCheckpoint(decode(record)?),
-        RecordKind::Alarm => Request::Alarm(decode(record)?),
-        RecordKind::MemberAttributes => Request::MemberAttributes(decode(record)?),
+        RecordKind::Put => Request::Put(decode(record, inspect)?),
+        RecordKind::DeleteRange => Request::DeleteRange(decode(record, inspect)?),
+        RecordKind::Txn => {
+            let txn = nesting::decode_txn(&record.payload);
+            let txn = txn.map_err(|error| undecodable(record, error))?;
+            inspect.decoded(&txn);
+            Request::Txn(txn)
+        }
+        RecordKind::Compaction => Request::Compaction(decode(record, inspect)?),
+        RecordKind::LeaseGrant => Request::LeaseGrant(decode(record, inspect)?),
+        RecordKind::LeaseRevoke => Request::LeaseRevoke(decode(record, inspect)?),
+        RecordKind::LeaseCheckpoint => Request::LeaseCheckpoint(decode(record, inspect)?),
+        RecordKind::Alarm => Request::Alarm(decode(record, inspect)?),
+        RecordKind::MemberAttributes => Request::MemberAttributes(decode(record, inspect)?),
         RecordKind::ClusterVersion => {
             Request::ClusterVersion(member::text(&record.payload).ok_or(Fatal::VersionNotText)?)
         }
-        RecordKind::Downgrade => Request::Downgrade(decode(record)?),
-        RecordKind::Authenticate => Request::LogIn(decode(record)?),
-        RecordKind::AuthEnable => Request::Auth(AuthRequest::Enable),
-        RecordKind::AuthDisable => Request::Auth(AuthRequest::Disable),
-        RecordKind::UserAdd => Request::Auth(AuthRequest::UserAdd(decode(record)?)),
-        RecordKind::UserDelete => Request::Auth(AuthRequest::UserDelete(decode(record)?)),
-        RecordKind::UserChangePassword => {
-            Request::Auth(AuthRequest::UserChangePassword(decode(record)?))
+        RecordKind::Downgrade => Request::Downgrade(decode(record, inspect)?),
+        RecordKind::Authenticate => Request::LogIn(decode(record, inspect)?),
+        RecordKind::AuthEnable => {
+            inspect.decoded(&());
+            Request::Auth(AuthRequest::Enable)
         }
-        RecordKind::UserGrantRole => Request::Auth(AuthRequest::UserGrantRole(decode(record)?)),
-        RecordKind::UserRevokeRole => Request::Auth(AuthRequest::UserRevokeRole(decode(record)?)),
-        RecordKind::RoleAdd => Request::Auth(AuthRequest::RoleAdd(decode(record)?)),
-        RecordKind::RoleDelete => Request::Auth(AuthRequest::RoleDelete(decode(record)?)),
+        RecordKind::AuthDisable => {
+            inspect.decoded(&());
+            Request::Auth(AuthRequest::Disable)
+        }
+        RecordKind::UserAdd => Request::Auth(AuthRequest::UserAdd(decode(record, inspect)?)),
+        RecordKind::UserDelete => Request::Auth(AuthRequest::UserDelete(decode(record, inspect)?)),
+        RecordKind::UserChangePassword => {
+            Request::Auth(AuthRequest::UserChangePassword(decode(record, inspect)?))
+        }
+        RecordKind::UserGrantRole => {
+            Request::Auth(AuthRequest::UserGrantRole(decode(record, inspect)?))
+        }
+        RecordKind::UserRevokeRole => {
+            Request::Auth(AuthRequest::UserRevokeRole(decode(record, inspect)?))
+        }
+        RecordKind::RoleAdd => Request::Auth(AuthRequest::RoleAdd(decode(record, inspect)?)),
+        RecordKind::RoleDelete => Request::Auth(AuthRequest::RoleDelete(decode(record, inspect)?)),
         RecordKind::RoleGrantPermission => {
-            Request::Auth(AuthRequest::RoleGrantPermission(decode(record)?))
+            Request::Auth(AuthRequest::RoleGrantPermission(decode(record, inspect)?))
         }
         RecordKind::RoleRevokePermission => {
-            Request::Auth(AuthRequest::RoleRevokePermission(decode(record)?))
+            Request::Auth(AuthRequest::RoleRevokePermission(decode(record, inspect)?))
         }
         RecordKind::Unspecified => return Err(Fatal::UnknownKind(record.kind)),
     })
 }
 
-fn decode<M: Message + Default>(record: &Record) -> Result<M, Fatal> {
-    M::decode(record.payload.clone()).map_err(|error| undecodable(record, error.into()))
+fn decode<M: Message + Default>(record: &Record, inspect: &mut impl Inspect) -> Result<M, Fatal> {
+    let message = M::decode(record.payload.clone());
+    let message = message.map_err(|error| undecodable(record, error.into()))?;
+    inspect.decoded(&message);
+    Ok(message)
 }
 
 fn undecodable(record: &Record, error: Undecodable) -> Fatal {

@@ -4,6 +4,7 @@ use std::io;
 use std::pin::pin;
 
 use keystead_proto::peer::Line;
+use keystead_state::Format;
 use tokio::time::timeout;
 
 use super::Shared;
@@ -71,6 +72,9 @@ async fn greet(
     mut connection: OpenConnection,
 ) -> Result<OpenConnection, HandshakeError> {
     let OpenConnection { frames, writer } = &mut connection;
-    handshake(shared.me, target, line, frames, writer).await?;
+    let welcome = handshake(shared.me, target, line, frames, writer).await?;
+    let newest = Format::numbered(welcome.newest_format);
+    let met = shared.agreement.meet(target, newest);
+    met.map_err(HandshakeError::Refused)?;
     Ok(connection)
 }

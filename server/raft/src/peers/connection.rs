@@ -25,6 +25,7 @@ use super::handshake::HandshakeError;
 use super::socket::{OpenConnection, Socket};
 use super::translate;
 use super::{Purpose, Shared};
+use crate::halt::halt;
 use crate::metrics::{InProgress, PeerMetrics};
 use crate::type_config::TypeConfig;
 
@@ -265,8 +266,10 @@ impl ConnectionTask {
     }
 
     fn back_off(&mut self, error: &HandshakeError, command: Command) {
-        if matches!(error, HandshakeError::Removed) {
-            self.shared.observer.removed();
+        match error {
+            HandshakeError::Removed => self.shared.observer.removed(),
+            HandshakeError::TooOld(newer) => halt(&newer.to_string()),
+            HandshakeError::Refused(_) | HandshakeError::Io(_) => {}
         }
         self.warn_once(&error.to_string());
         let backoff = self

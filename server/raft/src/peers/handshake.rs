@@ -5,7 +5,8 @@
 use std::io;
 
 use bytes::BytesMut;
-use keystead_proto::peer::{Hello, Line, Roster, Welcome};
+use keystead_proto::peer::{Hello, Line, Welcome};
+use keystead_state::{Format, NewerFormat};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 
 use super::frame::{self, FrameReader};
@@ -23,19 +24,22 @@ pub(crate) enum HandshakeError {
     /// The listener says that this member was removed from the cluster.
     #[error("the member has been permanently removed from the cluster")]
     Removed,
+    /// The listener says that the cluster uses a format that this member does not understand.
+    #[error(transparent)]
+    TooOld(NewerFormat),
     /// The connection failed, or the answer was not valid.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// Does the dialling side's half of the handshake. Returns the member list if `line` asks for it.
+/// Does the dialling side's half of the handshake.
 pub(crate) async fn handshake<R, W>(
     me: Identity,
     to: u64,
     line: Line,
     frames: &mut FrameReader<R>,
     writer: &mut W,
-) -> Result<Option<Roster>, HandshakeError>
+) -> Result<Welcome, HandshakeError>
 where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
@@ -47,12 +51,17 @@ where
         to,
         line: line.into(),
         dials_back: true,
+        newest_format: Format::NEWEST.number(),
     };
     send(writer, &hello).await?;
     let welcome = frames.next().await?;
     let welcome: Welcome = welcome.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
     if welcome.removed {
         return Err(HandshakeError::Removed);
+    }
+    let cluster_format = Format::numbered(welcome.cluster_format);
+    if cluster_format > Format::NEWEST {
+        return Err(HandshakeError::TooOld(NewerFormat(cluster_format)));
     }
     if !welcome.refusal.is_empty() {
         return Err(HandshakeError::Refused(welcome.refusal));
@@ -61,7 +70,7 @@ where
         return Err(HandshakeError::Refused(other_version(welcome.version)));
     }
     frames.accept_large_frames();
-    Ok(welcome.roster)
+    Ok(welcome)
 }
 
 /// Checks a dialling member's `Hello`. Returns the reason if the connection must be refused.
@@ -109,6 +118,7 @@ pub(crate) fn welcome(refusal: Option<String>) -> Welcome {
     Welcome {
         version: VERSION,
         refusal: refusal.unwrap_or_default(),
+        newest_format: Format::NEWEST.number(),
         ..Welcome::default()
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::Line;
+use keystead_state::Format;
 use prost::Message as _;
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
@@ -21,6 +22,8 @@ use crate::task::boxed;
 pub struct Roster {
     /// The cluster's id.
     pub cluster_id: u64,
+    /// The format that the cluster uses.
+    pub format: Format,
     /// The members, sorted by id. Empty if the member that answered has no log entry yet.
     pub members: Vec<Member>,
 }
@@ -78,11 +81,12 @@ async fn ask(url: &str, tls: Option<&PeerTls>) -> Result<Roster, HandshakeError>
     };
     let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
     let mut frames = FrameReader::new(reader, frame::MAX_BYTES);
-    let roster = handshake(nobody, 0, Line::Inquiry, &mut frames, &mut writer).await?;
-    let roster = roster.unwrap_or_default();
+    let welcome = handshake(nobody, 0, Line::Inquiry, &mut frames, &mut writer).await?;
+    let roster = welcome.roster.unwrap_or_default();
     let members = roster.members.into_iter().map(Member::decode);
     Ok(Roster {
         cluster_id: roster.cluster_id,
+        format: Format::numbered(roster.format),
         members: members
             .collect::<Result<_, _>>()
             .map_err(std::io::Error::other)?,

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_proto::peer;
+use keystead_state::Reader;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -48,6 +49,7 @@ pub(crate) use pings::send as send_pings;
 pub use serve::PeerListener;
 pub(crate) use serve::{ServerContext, all as serve_all};
 
+use crate::agreement::Agreement;
 use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::data_dir::Identity;
@@ -75,6 +77,7 @@ pub(crate) struct Shared {
     timing: Timing,
     member_state: Arc<MemberState>,
     observer: Arc<dyn Observer>,
+    pub(crate) agreement: Agreement,
     dial_backs: DialBacks,
     /// A snapshot that was received in part. At most one snapshot is received at a time.
     partial_snapshot: tokio::sync::Mutex<Option<serve::PartialSnapshot>>,
@@ -87,6 +90,7 @@ impl Shared {
         config: &Config,
         member_state: Arc<MemberState>,
         observer: Arc<dyn Observer>,
+        reader: Reader,
     ) -> Self {
         Self {
             me: config.identity,
@@ -98,6 +102,7 @@ impl Shared {
             },
             member_state,
             observer,
+            agreement: Agreement::new(config.identity.member_id, reader),
             dial_backs: DialBacks::new(),
             partial_snapshot: tokio::sync::Mutex::default(),
             snapshots_started: watch::Sender::default(),

@@ -7,23 +7,16 @@
 use std::time::Duration;
 
 use keystead_proto::peer::{Nothing, ask};
-use openraft::async_runtime::WatchReceiver as _;
 
 use super::Peers;
-use crate::raft_handle::Raft;
+use crate::raft_handle::{Raft, member_ids};
 use crate::task::spawn;
 
 /// Pings all other members once per `interval`. Runs until it is dropped.
 pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
     loop {
-        let others: Vec<u64> = {
-            let metrics = raft.metrics();
-            let metrics = metrics.borrow_watched();
-            let members = metrics.membership_config.membership().nodes();
-            let ids = members.map(|(id, _)| *id);
-            ids.filter(|id| *id != metrics.id).collect()
-        };
-        for other in others {
+        let others = member_ids(&raft).into_iter();
+        for other in others.filter(|id| *id != peers.shared.me.member_id) {
             let connections = peers.connections(other);
             // The answer does not matter. The connection itself notices a silent peer, and then ends the call.
             spawn(async move {

@@ -61,7 +61,7 @@ async fn an_unreadable_entry_stops_the_member_and_changes_nothing() {
     };
     let cases = [
         (Bytes::from_static(&[7]), "unknown kind"),
-        (Bytes::from_static(&[1, 8, 9]), "version 9"),
+        (Bytes::from_static(&[1, 8, 9]), "uses format 9"),
         (command(vec![put("k", "v"), unknown]), "unknown kind 99"),
         (command(vec![garbled]), "can't be decoded"),
     ];

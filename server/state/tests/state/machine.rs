@@ -69,7 +69,7 @@ impl Machine {
         self.apply_all(Requests::membership(members))
     }
 
-    fn apply_all(&mut self, requests: Requests) -> Applied {
+    pub fn apply_all(&mut self, requests: Requests) -> Applied {
         self.position += 1;
         let applied = Bytes::copy_from_slice(&self.position.to_be_bytes());
         self.state

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::{Downgrade, Record, RecordKind};
-use keystead_state::{Fatal, Requests};
+use keystead_state::{Fatal, Format, Requests, keep_known_fields};
 
 use crate::machine::Machine;
 use crate::records::*;
@@ -139,4 +139,61 @@ fn a_record_that_cannot_be_decoded_stops_the_member() {
         read(of(RecordKind::ClusterVersion.into())),
         Err(Fatal::VersionNotText)
     ));
+}
+
+#[test]
+fn the_newest_format_of_any_entry_stays_in_use_after_a_restart() {
+    let mut machine = Machine::new();
+    assert_eq!(machine.reader.format(), Format::FIRST);
+    for format in [Format::NEWEST, Format::FIRST] {
+        machine.apply_all(Requests::default().in_format(format));
+    }
+    assert_eq!(machine.restart().reader.format(), Format::NEWEST);
+}
+
+#[test]
+#[should_panic(expected = "the state opens: Newer")]
+fn the_state_of_a_newer_format_does_not_open() {
+    let mut machine = Machine::new();
+    let newer = Format::numbered(Format::NEWEST.number() + 1);
+    machine.apply_all(Requests::default().in_format(newer));
+    machine.restart();
+}
+
+#[test]
+fn unknown_fields_are_removed_at_every_depth_and_other_payloads_are_not_copied() {
+    let (put, unknown) = (&b"\x0a\x01k"[..], &b"\xf8\x01\x01"[..]);
+    let field = |tag: u8, body: &[u8]| [&[tag, body.len() as u8], body].concat();
+    let txn = |put: &[u8]| field(0x12, &field(0x12, put));
+    let with_unknown = [put, unknown].concat();
+    for (kind, sent, known) in [
+        (RecordKind::Put, with_unknown.clone(), put.to_vec()),
+        (RecordKind::Txn, txn(&with_unknown), txn(put)),
+        (RecordKind::AuthEnable, unknown.to_vec(), Vec::new()),
+    ] {
+        let mut record = Record {
+            kind: kind.into(),
+            payload: sent.into(),
+            ..Default::default()
+        };
+        keep_known_fields(&mut record).expect("it can be applied");
+        assert_eq!(record.payload, known, "{kind:?}");
+        let before = record.payload.clone();
+        keep_known_fields(&mut record).expect("it can be applied");
+        assert_eq!(record.payload.as_ptr(), before.as_ptr(), "{kind:?}");
+    }
+}
+
+/// A failure means that a kind of record was added: give it a new format in `Format::needed_by`.
+#[test]
+fn the_first_format_gains_no_kind_of_record() {
+    let kinds = (1..256).filter(|kind| RecordKind::try_from(*kind).is_ok());
+    let in_first = kinds.filter(|&kind| {
+        let record = Record {
+            kind,
+            ..Default::default()
+        };
+        Format::needed_by(&record) == Format::FIRST
+    });
+    assert!(in_first.eq((1..=21).chain([30])));
 }

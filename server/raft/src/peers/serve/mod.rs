@@ -20,6 +20,7 @@ use keystead_proto::peer::{
     self, Answer, Append, Ask, Ballot, Forward, Hello, Line, Nothing, Pong, ReadIndex, Reason,
     Refused, Roster, Transfer, Welcome, answer, ask,
 };
+use keystead_state::Format;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use prost::Message as _;
@@ -41,7 +42,7 @@ use crate::node::published_members;
 use crate::proposal_queue::{ForwardId, ProposalQueue};
 use crate::proposer::{ForwardAnswer, ForwardSink};
 use crate::quorum_check::LeaderVote;
-use crate::raft_handle::Raft;
+use crate::raft_handle::{Raft, member_ids};
 use crate::reads::Reads;
 use crate::task::boxed;
 use crate::type_config::TypeConfig;
@@ -170,25 +171,9 @@ async fn connection(
 ) -> io::Result<()> {
     let hello = timeout(HANDSHAKE_TIMEOUT, frames.next::<Hello>()).await??;
     let Some(hello) = hello else { return Ok(()) };
-    let refused = refusal(&hello, server.shared.me);
-    if let Some(refusal) = &refused {
-        tracing::warn!(
-            peer = format!("{:016x}", hello.from),
-            refusal,
-            "refused a connection from a peer"
-        );
-    }
-    if hello.line() == Line::Inquiry && refused.is_none() {
-        return send(&mut writer, &server.roster()).await;
-    }
-    let removed = refused.is_none() && server.context.reader.was_removed(hello.from);
-    let is_refused = refused.is_some();
-    let welcome = Welcome {
-        removed,
-        ..welcome(refused)
-    };
+    let welcome = server.welcome(&hello);
     send(&mut writer, &welcome).await?;
-    if is_refused || removed {
+    if hello.line() == Line::Inquiry || welcome.removed || !welcome.refusal.is_empty() {
         return Ok(());
     }
     if hello.line() == Line::DialBack {
@@ -232,7 +217,7 @@ async fn calls(
     mut frames: Reader,
     answers: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
-    let from = hello.from;
+    let (from, format) = (hello.from, Format::numbered(hello.newest_format));
     let mut is_first = true;
     let room = Arc::new(Semaphore::new(MAX_CALLS));
     let mut asked = JoinSet::new();
@@ -255,7 +240,7 @@ async fn calls(
         }
         while asked.try_join_next().is_some() {}
         let answering = server.clone();
-        let mut answer = Box::pin(async move { answering.answer(from, what).await });
+        let mut answer = Box::pin(async move { answering.answer(from, format, what).await });
         if let Some(what) = answer.as_mut().now_or_never() {
             let what = Some(what);
             let said = answers.send(Answer { id, what }).await;
@@ -381,6 +366,32 @@ async fn acknowledge(
 }
 
 impl PeerServer {
+    /// Decides whether to accept a connection.
+    fn welcome(&self, hello: &Hello) -> Welcome {
+        let agreement = &self.shared.agreement;
+        let answer = match refusal(hello, self.shared.me) {
+            Some(refusal) => welcome(Some(refusal)),
+            None if hello.line() == Line::Inquiry => self.roster(),
+            None => {
+                let met = agreement.meet(hello.from, Format::numbered(hello.newest_format));
+                Welcome {
+                    removed: self.context.reader.was_removed(hello.from),
+                    cluster_format: agreement.in_use().number(),
+                    ..welcome(met.err())
+                }
+            }
+        };
+        if !answer.refusal.is_empty() {
+            let peer = format!("{:016x}", hello.from);
+            tracing::warn!(
+                peer,
+                refusal = answer.refusal,
+                "refused a connection from a peer"
+            );
+        }
+        answer
+    }
+
     /// The member list for a caller outside the cluster. It comes from the log, not from the applied state: the entry that
     /// adds a member may be committed only when that member runs, and it asks for the list before it starts.
     fn roster(&self) -> Welcome {
@@ -390,6 +401,7 @@ impl PeerServer {
         Welcome {
             roster: Some(Roster {
                 cluster_id: self.shared.me.cluster_id,
+                format: self.shared.agreement.in_use().number(),
                 members: members
                     .iter()
                     .map(|member| member.encode_to_vec().into())
@@ -399,7 +411,8 @@ impl PeerServer {
         }
     }
 
-    async fn answer(&self, from: u64, what: ask::What) -> answer::What {
+    /// Answers a call of the member `from`, whose newest format is `format`.
+    async fn answer(&self, from: u64, format: Format, what: ask::What) -> answer::What {
         let answered = match what {
             ask::What::Append(append) => self.append(append).await,
             ask::What::Ballot(ballot) => self.vote(&ballot).await,
@@ -409,7 +422,7 @@ impl PeerServer {
             })),
             ask::What::ReadIndex(asked) => self.read_index(from, asked).await,
             ask::What::Backing(vote) => self.confirm_vote(vote),
-            ask::What::Forward(forward) => self.forward(forward).await,
+            ask::What::Forward(forward) => self.forward(forward, format).await,
             ask::What::Request(request) => self.request(request).await,
             ask::What::SnapshotBegin(_)
             | ask::What::SnapshotRows(_)
@@ -530,13 +543,25 @@ impl PeerServer {
         }
     }
 
-    async fn forward(&self, forward: Forward) -> Result<answer::What, (Reason, String)> {
+    async fn forward(
+        &self,
+        forward: Forward,
+        format: Format,
+    ) -> Result<answer::What, (Reason, String)> {
         let Forward {
             term,
             origin: sender,
             number,
             records,
         } = forward;
+        let members = || member_ids(&self.context.raft);
+        let admit = |record| {
+            self.shared
+                .agreement
+                .admit_forwarded(record, format, members)
+        };
+        let records: Result<_, _> = records.into_iter().map(admit).collect();
+        let records = records.map_err(|refusal| (Reason::NotUnderstood, refusal.to_string()))?;
         let (sink, answered) = ForwardSink::new();
         let unflushed = self.shared.member_state.unflushed_bytes();
         let Some(room) = self.context.unflushed_limit_bytes.checked_sub(unflushed) else {

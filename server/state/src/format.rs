@@ -1,0 +1,63 @@
+//! The formats of the replicated state: which records, fields and stored forms a release understands.
+//!
+//! Formats are numbered, and each contains the earlier ones. A cluster moves to a newer format with the first log entry that needs
+//! it, and consensus accepts such an entry only when every member understands it.
+//!
+//! To add a kind of record or a field of a request, raise [`Format::NEWEST`] and return it from [`Format::needed_by`] for the
+//! records that have the addition. A new stored form may be written once [`Reader::format`](crate::Reader::format) allows it.
+
+use std::fmt;
+
+use keystead_proto::internal::{Record, RecordKind};
+
+/// The number of a format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Format(u32);
+
+impl Format {
+    /// The format of a new cluster, and of members that do not say which they understand.
+    pub const FIRST: Self = Self(1);
+    /// Adds the record `Downgrade`.
+    const DOWNGRADES: Self = Self(2);
+    /// The newest format that this release understands.
+    pub const NEWEST: Self = Self::DOWNGRADES;
+
+    /// The format with this number. An absent number, which reads as 0, stands for the first format.
+    pub fn numbered(number: u32) -> Self {
+        Self(number).max(Self::FIRST)
+    }
+
+    /// The format's number.
+    pub fn number(self) -> u32 {
+        self.0
+    }
+
+    /// The oldest format that has this record.
+    pub fn needed_by(record: &Record) -> Self {
+        match record.kind() {
+            RecordKind::Downgrade => Self::DOWNGRADES,
+            _ => Self::FIRST,
+        }
+    }
+}
+
+impl Default for Format {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(out)
+    }
+}
+
+/// The cluster uses this format, which is newer than [`Format::NEWEST`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "this release is too old for the cluster: the cluster uses format {0}, and this release understands formats up to {newest}; \
+     run a newer release",
+    newest = Format::NEWEST
+)]
+pub struct NewerFormat(pub Format);

@@ -1,0 +1,129 @@
+//! An upgrade from an earlier release and the way back, one member at a time, while clients write through all members.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use keystead_proto::etcdserverpb::{PutRequest, RangeRequest};
+use keystead_tests::{Cluster, Kind, Unary, eventually, is_long, keystead};
+use tokio::task::{JoinSet, block_in_place};
+use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
+
+use super::enable_downgrade;
+
+/// The keys whose writes each member has acknowledged.
+type Acknowledged = Arc<[Mutex<Vec<String>>; 3]>;
+
+/// The binary of the earlier release. `None` in a short run, unless `KEYSTEAD_EARLIER_BIN` names it.
+fn earlier_release() -> Option<PathBuf> {
+    if let Some(binary) = std::env::var_os("KEYSTEAD_EARLIER_BIN") {
+        return Some(binary.into());
+    }
+    is_long().then(|| {
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("upgrade/build-earlier");
+        let built = Command::new(script).output().expect("the script runs");
+        assert!(
+            built.status.success(),
+            "{}",
+            String::from_utf8_lossy(&built.stderr)
+        );
+        String::from_utf8_lossy(&built.stdout).trim().into()
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
+    let Some(earlier) = block_in_place(earlier_release) else {
+        return println!("skipped: only the long run builds the earlier release");
+    };
+    let cluster = Cluster::prepare(Kind::Keystead, 3, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    for member in 0..3 {
+        cluster.member(member).set_program(&earlier);
+        cluster.member(member).launch();
+    }
+    cluster.ready().await;
+    let (acknowledged, stop) = (Acknowledged::default(), Arc::new(AtomicBool::new(false)));
+    let writers: JoinSet<()> = (0..3)
+        .map(|member| {
+            write(
+                cluster.channel(member),
+                member,
+                acknowledged.clone(),
+                stop.clone(),
+            )
+        })
+        .collect();
+    for program in [keystead(), earlier.clone(), keystead()] {
+        for member in 0..3 {
+            block_in_place(|| cluster.member(member).terminate());
+            cluster.member(member).set_program(&program);
+            cluster.member(member).restart().await;
+            wait_for_writes(&acknowledged).await;
+            if program != earlier && member < 2 {
+                let refused = enable_downgrade(cluster.channel(member)).await;
+                refused.expect_err("the last member is older");
+            }
+        }
+    }
+    stop.store(true, Relaxed);
+    writers.join_all().await;
+    cluster.assert_equal().await;
+    assert_stored(cluster.channel(0), &acknowledged).await;
+
+    let enabled = enable_downgrade(cluster.channel(0)).await;
+    enabled.expect("all members are upgraded");
+    cluster.assert_equal().await;
+    block_in_place(|| cluster.member(2).terminate());
+    cluster.member(2).set_program(&earlier);
+    cluster.member(2).launch();
+    eventually("the earlier release to log why it is refused", async || {
+        let log = cluster.member(2).log();
+        log.contains("is too old for the cluster").then_some(())
+    })
+    .await;
+}
+
+async fn write(channel: Channel, member: usize, acknowledged: Acknowledged, stop: Arc<AtomicBool>) {
+    for number in (0..).take_while(|_| !stop.load(Relaxed)) {
+        let key = format!("k/{member}/{number}");
+        let put = PutRequest {
+            key: key.clone().into(),
+            ..Default::default()
+        };
+        if let Ok(Ok(_)) = timeout(Duration::from_secs(5), put.send(channel.clone())).await {
+            acknowledged[member].lock().expect("no panic").push(key);
+        }
+        sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// Waits until every member has acknowledged some more writes.
+async fn wait_for_writes(acknowledged: &Acknowledged) {
+    for keys in acknowledged.iter() {
+        let count = || keys.lock().expect("no panic").len();
+        let enough = count() + 20;
+        eventually("writes through every member", async || {
+            (count() >= enough).then_some(())
+        })
+        .await;
+    }
+}
+
+async fn assert_stored(channel: Channel, acknowledged: &Acknowledged) {
+    let all = RangeRequest {
+        key: "k/".into(),
+        range_end: "k0".into(),
+        ..Default::default()
+    };
+    let stored = all.send(channel).await.expect("a read").kvs;
+    for keys in acknowledged.iter() {
+        for key in keys.lock().expect("no panic").iter() {
+            let found = stored.binary_search_by(|kv| kv.key[..].cmp(key.as_bytes()));
+            assert!(found.is_ok(), "{key} is lost");
+        }
+    }
+}
