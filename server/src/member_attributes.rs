@@ -1,8 +1,6 @@
 //! Announces a starting member to its cluster: its name and addresses, and the version of a new
 //! cluster. The node calls it before it serves clients.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member as MemberRecord;
 use keystead_proto::internal::RecordKind;
@@ -11,8 +9,6 @@ use prost::Message;
 
 use crate::member::Member;
 
-/// The pause before the member asks a busy leader again.
-const BUSY: Duration = Duration::from_millis(200);
 /// The cluster version that a new cluster starts with.
 pub(crate) const CLUSTER_VERSION: &str = "3.6.0";
 
@@ -60,7 +56,6 @@ async fn propose_until_accepted(
                     "no leader yet; check that a majority of the cluster's members is running"
                 );
             }
-            Err(Refusal::TooManyRequests) => tokio::time::sleep(BUSY).await,
             Err(refusal) => return Err(refusal),
         }
     }

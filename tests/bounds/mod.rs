@@ -2,6 +2,7 @@
 //! pauses, hundreds of idle connections.
 
 mod connections;
+mod writers;
 
 use std::fs;
 use std::net::TcpStream;

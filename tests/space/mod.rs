@@ -184,7 +184,7 @@ async fn fill(server: &Server) -> Vec<i64> {
     panic!("the disk is never full; the log:\n{}", server.log());
 }
 
-/// Repeats a request while the member refuses it because too much data waits for the disk.
+/// Repeats a request while it times out because too much data waits for the disk.
 async fn retry_while_busy<R: Unary + Clone>(server: &Server, request: R) -> R::Answer {
     let begin = Instant::now();
     loop {
@@ -193,14 +193,13 @@ async fn retry_while_busy<R: Unary + Clone>(server: &Server, request: R) -> R::A
             Err(refused) => {
                 let wait = is_busy(&refused) && begin.elapsed() < TIMEOUT;
                 assert!(wait, "{request:?}: {refused}; the log:\n{}", server.log());
-                tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
     }
 }
 
 fn is_busy(refused: &tonic::Status) -> bool {
-    refused.message().contains("too many requests")
+    refused.message().contains("request timed out")
 }
 
 /// The revisions of the keys that `fill` writes, in the order of the keys.

@@ -53,7 +53,7 @@ pub struct Config {
     pub flush_interval: Duration,
     /// Once this many bytes wait for a flush, it starts early.
     pub flush_bytes: u64,
-    /// Proposals are refused while more bytes than this wait for a flush. The reserve for a full disk is sized accordingly.
+    /// Proposals wait while more bytes than this wait for a flush. The reserve for a full disk is sized accordingly.
     pub unflushed_limit_bytes: u64,
     /// The largest size of the store's file. This is LMDB's limit, far above the quota.
     pub map_bytes: u64,

@@ -32,10 +32,10 @@ use crate::peers::{self, PeerListener, Peers};
 use crate::proposal_queue::ProposalQueue;
 use crate::raft_handle::{Raft, member_ids};
 use crate::reads::{self, Reads};
-use crate::replies::Waiters;
 use crate::space;
 use crate::status::{Counters, QueueDepth, Status, Unit};
 use crate::type_config::TypeConfig;
+use crate::urgency::Urgency;
 use crate::wal::{LogDurations, Wal};
 
 /// A running member of a Raft group. Clones refer to the same member. If the last clone is dropped without
@@ -207,29 +207,29 @@ impl Consensus {
     }
 
     /// Proposes records, each with a token that the sink chooses. Never blocks. Each token is answered once, with the result
-    /// or a refusal. After [`Refusal::TooManyRequests`], [`Refusal::NotUnderstood`] and [`Refusal::NoLeader`], the record was not proposed. After
+    /// or a refusal. After [`Refusal::NotUnderstood`] and [`Refusal::NoLeader`], the record was not proposed. After
     /// [`Refusal::Timeout`], [`Refusal::LeaderLost`], [`Refusal::ConnectionLost`], [`Refusal::LeaderChanged`] and
     /// [`Refusal::Stopped`], it may have been applied or may still be.
     pub fn propose(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>) {
-        let batch = self.understood(sink, batch);
-        let unflushed = self.0.member_state.unflushed_bytes();
-        if let Some(room) = self.0.unflushed_limit_bytes.checked_sub(unflushed) {
-            return self.0.queue.push(sink, batch, room);
-        }
-        let tokens = batch.into_iter().map(|(token, _)| token).collect();
-        Waiters {
-            sink: sink.clone(),
-            tokens,
-        }
-        .refuse(&Refusal::TooManyRequests);
+        self.0.queue.push(sink, self.understood(sink, batch));
+    }
+
+    /// Whether more records of this urgency may be proposed. [`propose`](Self::propose) accepts any number, so the caller must ask
+    /// before it reads a request. Reads an atomic.
+    pub fn has_room(&self, urgency: Urgency) -> bool {
+        self.0.queue.has_room(urgency)
+    }
+
+    /// Waits until more records of this urgency may be proposed.
+    pub async fn room(&self, urgency: Urgency) {
+        self.0.queue.room(urgency).await;
     }
 
     /// Like [`propose`](Self::propose), for decisions that this member made as the leader of `term`. If it no longer leads
     /// in that term, all records are refused with [`Refusal::NoLeader`], and no other leader proposes them.
     pub fn propose_in_term(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>, term: u64) {
-        // Not limited by unflushed bytes: these records are few and small.
         let batch = self.understood(sink, batch);
-        self.0.queue.push_in_term(sink, batch, term, u64::MAX);
+        self.0.queue.push_in_term(sink, batch, term);
     }
 
     /// Returns the records that every member can apply, and refuses the others.

@@ -201,7 +201,15 @@ impl Core {
             self.config.election_timeout,
         ));
         let (queue, forwards) = (self.queue.clone(), self.forwards);
-        let proposer = Proposer::new(queue, raft.clone(), peers.clone(), forwards, leading);
+        let proposer = Proposer::new(
+            queue,
+            raft.clone(),
+            peers.clone(),
+            forwards,
+            leading,
+            self.member_state.clone(),
+            self.config.unflushed_limit_bytes,
+        );
         let proposer = spawn(proposer.run());
         if started.send(Ok((raft.clone(), peers))).is_err() {
             return;

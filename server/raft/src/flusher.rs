@@ -207,7 +207,8 @@ pub(crate) fn start(
     let shared = Arc::new(Shared {
         last_flush: Mutex::new(applied_state),
         due: AtomicBool::new(false),
-        flush_bytes: config.flush_bytes,
+        // A flush must start before writes have to wait for one.
+        flush_bytes: config.flush_bytes.min(config.unflushed_limit_bytes / 2),
     });
     let (physically_compacted_sender, physically_compacted) =
         watch::channel(flusher.physically_compacted());

@@ -74,6 +74,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 mod type_config;
+mod urgency;
 pub mod wal;
 
 pub use callbacks::{Observer, ReplySink, ResponseFuture};
@@ -88,3 +89,4 @@ pub use peers::{HashAnswer, HashError, PeerHash, PeerListener, PeerTls, Roster, 
 pub use priority::lower_priority;
 pub use restored_dir::{RestoredDir, first_applied_state};
 pub use status::{Counters, QueueDepth, Status, Unit};
+pub use urgency::Urgency;

@@ -1,4 +1,7 @@
-//! The bounded queue of proposals. Any thread may push; the proposer takes one log entry's worth at a time.
+//! The queue of proposals. Any thread may push; the proposer takes one log entry's worth at a time.
+//!
+//! The queue refuses nothing. It reports when it is full, and the server then reads no further writes from its clients. Another
+//! member forwards only a few batches at a time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,12 +17,13 @@ use tokio::time::Instant;
 use crate::callbacks::ReplySink;
 use crate::replies::Waiters;
 use crate::status::{QueueDepth, Unit};
+use crate::urgency::Urgency;
 
 /// Requests in one log entry. The limit bounds the time that applying an entry takes on the core thread.
 const ENTRY_REQUESTS: usize = 512;
 /// Payload bytes in one log entry. A single larger request gets an entry of its own.
 pub(crate) const ENTRY_BYTES: usize = 1 << 20;
-/// Requests that may wait. At 50,000 requests per second this is a third of a second of work.
+/// Requests of one urgency at which the queue is full for that urgency. At 50,000 requests per second this is a third of a second of work.
 const WAITING_REQUESTS: usize = 16 << 10;
 const WAITING_BYTES: usize = 32 << 20;
 
@@ -30,15 +34,25 @@ pub(crate) struct ProposalQueue {
     in_flight: AtomicBool,
     /// Notified when the queue has work, or when the next entry may be proposed.
     pub(crate) wake: Notify,
+    /// Whether the queue is full, for each urgency.
+    full: [AtomicBool; 3],
+    /// Notified when the queue is no longer full for an urgency.
+    room: Notify,
     pub(crate) deadline: Duration,
 }
 
 #[derive(Default)]
 struct Queued {
     batches: VecDeque<Batch>,
+    /// The size of the batches' requests, for each urgency.
+    sizes: [Size; 3],
+    closed: bool,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Size {
     requests: usize,
     bytes: usize,
-    closed: bool,
 }
 
 pub(crate) struct Batch {
@@ -75,14 +89,45 @@ impl ProposalQueue {
             waiting: Mutex::default(),
             in_flight: AtomicBool::new(false),
             wake: Notify::new(),
+            full: Default::default(),
+            room: Notify::new(),
             deadline,
         })
     }
 
-    /// Queues all of `requests`, or refuses all of them by a call to `sink`. They are refused if the queue is full or
-    /// already holds more than `room` bytes.
-    pub(crate) fn push(&self, sink: &Arc<dyn ReplySink>, requests: Vec<(u64, Record)>, room: u64) {
-        self.push_batch(Batch::new(sink.clone(), requests), room);
+    /// Whether more requests of this urgency may be pushed.
+    pub(crate) fn has_room(&self, urgency: Urgency) -> bool {
+        !self.full[urgency as usize].load(Ordering::Relaxed)
+    }
+
+    /// Waits until more requests of this urgency may be pushed.
+    pub(crate) async fn room(&self, urgency: Urgency) {
+        loop {
+            let changed = self.room.notified();
+            if self.has_room(urgency) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Changes the queue, and publishes whether it is full afterwards.
+    fn change<T>(&self, change: impl FnOnce(&mut Queued) -> T) -> T {
+        let mut waiting = self.waiting.lock();
+        let result = change(&mut waiting);
+        for (size, full) in waiting.sizes.iter().zip(&self.full) {
+            let is_full = size.requests >= WAITING_REQUESTS || size.bytes >= WAITING_BYTES;
+            if full.load(Ordering::Relaxed) != is_full {
+                full.store(is_full, Ordering::Relaxed);
+                self.room.notify_waiters();
+            }
+        }
+        result
+    }
+
+    /// Queues `requests`. If the queue is closed, refuses them by a call to `sink`.
+    pub(crate) fn push(&self, sink: &Arc<dyn ReplySink>, requests: Vec<(u64, Record)>) {
+        self.push_batch(Batch::new(sink.clone(), requests));
     }
 
     /// Like `push`, for requests that only this member may propose, and only as the leader of `term`.
@@ -91,13 +136,12 @@ impl ProposalQueue {
         sink: &Arc<dyn ReplySink>,
         requests: Vec<(u64, Record)>,
         term: u64,
-        room: u64,
     ) {
         let batch = Batch {
             term: Some(term),
             ..Batch::new(sink.clone(), requests)
         };
-        self.push_batch(batch, room);
+        self.push_batch(batch);
     }
 
     /// Like `push`, for a batch that another member forwarded to the leader of `term`.
@@ -106,7 +150,6 @@ impl ProposalQueue {
         sink: Arc<dyn ReplySink>,
         records: Vec<Record>,
         (term, forwarded): (u64, ForwardId),
-        room: u64,
     ) {
         let requests = (0..).zip(records).collect();
         let batch = Batch {
@@ -114,19 +157,13 @@ impl ProposalQueue {
             forwarded: Some(forwarded),
             ..Batch::new(sink, requests)
         };
-        self.push_batch(batch, room);
+        self.push_batch(batch);
     }
 
-    fn push_batch(&self, batch: Batch, room: u64) {
-        let mut waiting = self.waiting.lock();
-        if let Err(refusal) = waiting.admit(&batch, room) {
-            drop(waiting);
-            return batch.into_waiters().refuse(&refusal);
+    fn push_batch(&self, batch: Batch) {
+        if let Err(refused) = self.change(|waiting| waiting.push_back(batch)) {
+            return refused.refuse(&Refusal::Stopped);
         }
-        waiting.requests += batch.requests.len();
-        waiting.bytes += batch.bytes();
-        waiting.batches.push_back(batch);
-        drop(waiting);
         if !self.in_flight.load(Ordering::SeqCst) {
             self.wake.notify_one();
         }
@@ -134,19 +171,18 @@ impl ProposalQueue {
 
     /// Puts batches back to the front of the queue after a failed attempt that certainly proposed nothing.
     pub(crate) fn put_back(&self, batches: Vec<Batch>) {
-        let mut waiting = self.waiting.lock();
-        for batch in batches.into_iter().rev() {
-            waiting.requests += batch.requests.len();
-            waiting.bytes += batch.bytes();
-            waiting.batches.push_front(batch);
-        }
-        drop(waiting);
+        self.change(|waiting| {
+            for batch in batches.into_iter().rev() {
+                waiting.count(&batch);
+                waiting.batches.push_front(batch);
+            }
+        });
         self.wake.notify_one();
     }
 
     /// The queue's length, in requests and in bytes.
     pub(crate) fn depth(&self) -> (QueueDepth, QueueDepth) {
-        let waiting = self.waiting.lock();
+        let waiting = self.waiting.lock().size_from(Urgency::Bulk);
         let depth = |unit, depth: usize, limit: usize| QueueDepth {
             name: "proposals",
             unit,
@@ -165,14 +201,19 @@ impl ProposalQueue {
         self.wake.notify_one();
     }
 
-    /// Takes the requests for one entry. Returns `None` until the permits of the previous entry are dropped.
-    pub(crate) fn take(self: &Arc<Self>, term: u64) -> Option<(EntryDraft, InFlightPermit)> {
+    /// Takes the requests for one entry, of urgency `least` or more. Returns `None` until the permits of the previous entry are
+    /// dropped.
+    pub(crate) fn take(
+        self: &Arc<Self>,
+        term: u64,
+        least: Urgency,
+    ) -> Option<(EntryDraft, InFlightPermit)> {
         if self.in_flight.load(Ordering::SeqCst) {
             return None;
         }
         let meant =
             |term_bound: Option<u64>| term_bound.is_none_or(|term_bound| term_bound == term);
-        let batches = self.take_batches(|it| meant(it) || failpoint!(RevokeInAnyTerm))?;
+        let batches = self.take_batches(least, |it| meant(it) || failpoint!(RevokeInAnyTerm))?;
         self.in_flight.store(true, Ordering::SeqCst);
         let mut draft = EntryDraft::since(oldest(&batches));
         batches.into_iter().for_each(|batch| draft.add(batch));
@@ -180,20 +221,21 @@ impl ProposalQueue {
     }
 
     /// Takes the requests for one message to the leader. Requests that only this member may propose are refused.
-    pub(crate) fn take_forward(&self) -> Option<Vec<Batch>> {
-        self.take_batches(|term_bound| term_bound.is_none())
+    pub(crate) fn take_forward(&self, least: Urgency) -> Option<Vec<Batch>> {
+        self.take_batches(least, |term_bound| term_bound.is_none())
     }
 
     /// Takes the next entry's batches for which `meant` returns true for their term. Refuses the others.
-    fn take_batches(&self, meant: impl Fn(Option<u64>) -> bool) -> Option<Vec<Batch>> {
+    fn take_batches(
+        &self,
+        least: Urgency,
+        meant: impl Fn(Option<u64>) -> bool,
+    ) -> Option<Vec<Batch>> {
         loop {
-            let taken = {
-                let mut waiting = self.waiting.lock();
-                if waiting.requests == 0 {
-                    return None;
-                }
-                waiting.next_entry()
-            };
+            let taken = self.change(|waiting| waiting.next_entry(least));
+            if taken.is_empty() {
+                return None;
+            }
             let (taken, refused): (Vec<_>, Vec<_>) =
                 taken.into_iter().partition(|batch| meant(batch.term));
             for batch in refused {
@@ -208,91 +250,138 @@ impl ProposalQueue {
     /// Whether the proposer must wake up.
     fn has_work(&self) -> bool {
         let waiting = self.waiting.lock();
-        waiting.closed || waiting.requests > 0
+        waiting.closed || !waiting.batches.is_empty()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.lock().batches.is_empty()
     }
 
     /// Whether the queue is closed and empty.
     pub(crate) fn is_done(&self) -> bool {
         let waiting = self.waiting.lock();
-        waiting.closed && waiting.requests == 0
+        waiting.closed && waiting.batches.is_empty()
     }
 
     /// Removes requests that waited longer than the deadline, and returns them with the time of their arrival.
     pub(crate) fn take_overdue(&self, now: Instant) -> Vec<(Instant, Waiters)> {
-        self.waiting.lock().overdue(now, self.deadline)
+        self.change(|waiting| waiting.overdue(now, self.deadline))
     }
 }
 
 impl Queued {
-    fn admit(&self, batch: &Batch, room: u64) -> Result<(), Refusal> {
+    /// Returns the batch's waiters if the queue is closed.
+    fn push_back(&mut self, batch: Batch) -> Result<(), Waiters> {
         if self.closed {
-            return Err(Refusal::Stopped);
+            return Err(batch.into_waiters());
         }
-        let fits = self.requests + batch.requests.len() <= WAITING_REQUESTS
-            && self.bytes + batch.bytes() <= WAITING_BYTES
-            && self.bytes as u64 <= room;
-        if fits {
-            Ok(())
-        } else {
-            Err(Refusal::TooManyRequests)
+        if !batch.requests.is_empty() {
+            self.count(&batch);
+            self.batches.push_back(batch);
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, batch: &Batch) {
+        for (_, record) in &batch.requests {
+            let size = &mut self.sizes[Urgency::of(record) as usize];
+            size.requests += 1;
+            size.bytes += record.payload.len();
         }
     }
 
-    fn next_entry(&mut self) -> Vec<Batch> {
-        let mut taken: Vec<Batch> = Vec::new();
-        let (mut count, mut bytes) = (0, 0);
-        while let Some(batch) = self.batches.front_mut() {
-            let whole = count + batch.requests.len() <= ENTRY_REQUESTS
-                && bytes + batch.bytes() <= ENTRY_BYTES;
-            // A forwarded batch has a single number, so it is never split. It always fits into an entry of its own.
-            if !whole && batch.forwarded.is_some() && count > 0 {
-                break;
-            }
-            if whole || batch.forwarded.is_some() {
-                count += batch.requests.len();
-                bytes += batch.bytes();
-                taken.extend(self.batches.pop_front());
-                continue;
-            }
-            let mut fit = 0;
-            for (_, record) in &batch.requests {
-                let full = count == ENTRY_REQUESTS || bytes + record.payload.len() > ENTRY_BYTES;
-                if full && count > 0 {
-                    break;
-                }
-                (fit, count) = (fit + 1, count + 1);
-                bytes += record.payload.len();
-            }
-            if fit > 0 {
-                taken.push(batch.cut(fit));
-            }
-            if batch.requests.is_empty() {
-                self.batches.pop_front();
-                continue;
-            }
-            break;
+    fn discount(&mut self, batch: &Batch) {
+        for (_, record) in &batch.requests {
+            let size = &mut self.sizes[Urgency::of(record) as usize];
+            size.requests -= 1;
+            size.bytes -= record.payload.len();
         }
-        self.requests -= count;
-        self.bytes -= bytes;
+    }
+
+    /// The size of all requests of urgency `least` or more.
+    fn size_from(&self, least: Urgency) -> Size {
+        let sizes = &self.sizes[least as usize..];
+        Size {
+            requests: sizes.iter().map(|size| size.requests).sum(),
+            bytes: sizes.iter().map(|size| size.bytes).sum(),
+        }
+    }
+
+    fn next_entry(&mut self, least: Urgency) -> Vec<Batch> {
+        if self.size_from(least).requests == 0 {
+            return Vec::new();
+        }
+        let taken = match least {
+            Urgency::Bulk => first_entry(&mut self.batches),
+            _ => self.overtake(least),
+        };
+        taken.iter().for_each(|batch| self.discount(batch));
+        taken
+    }
+
+    /// Takes an entry of the requests of urgency `least` or more. Those that do not fit move to the front of the queue.
+    fn overtake(&mut self, least: Urgency) -> Vec<Batch> {
+        let mut urgent = VecDeque::new();
+        self.batches.retain_mut(|batch| {
+            urgent.extend(batch.take_urgent(least));
+            !batch.requests.is_empty()
+        });
+        let taken = first_entry(&mut urgent);
+        for batch in urgent.into_iter().rev() {
+            self.batches.push_front(batch);
+        }
         taken
     }
 
     fn overdue(&mut self, now: Instant, deadline: Duration) -> Vec<(Instant, Waiters)> {
-        let mut overdue = Vec::new();
-        while self
-            .batches
-            .front()
-            .is_some_and(|batch| now.duration_since(batch.since) > deadline)
-        {
-            let Some(batch) = self.batches.pop_front() else {
-                break;
-            };
-            self.requests -= batch.requests.len();
-            self.bytes -= batch.bytes();
-            overdue.push((batch.since, batch.into_waiters()));
-        }
+        let (overdue, in_time): (VecDeque<_>, _) = std::mem::take(&mut self.batches)
+            .into_iter()
+            .partition(|batch| now.duration_since(batch.since) > deadline);
+        self.batches = in_time;
+        overdue.iter().for_each(|batch| self.discount(batch));
+        let overdue = overdue.into_iter();
         overdue
+            .map(|batch| (batch.since, batch.into_waiters()))
+            .collect()
     }
+}
+
+/// Takes as many requests from the front as fit into one entry.
+fn first_entry(batches: &mut VecDeque<Batch>) -> Vec<Batch> {
+    let mut taken: Vec<Batch> = Vec::new();
+    let (mut count, mut bytes) = (0, 0);
+    while let Some(batch) = batches.front_mut() {
+        let whole =
+            count + batch.requests.len() <= ENTRY_REQUESTS && bytes + batch.bytes() <= ENTRY_BYTES;
+        // A forwarded batch has a single number, so it is never split. It always fits into an entry of its own.
+        if !whole && batch.forwarded.is_some() && count > 0 {
+            break;
+        }
+        if whole || batch.forwarded.is_some() {
+            count += batch.requests.len();
+            bytes += batch.bytes();
+            taken.extend(batches.pop_front());
+            continue;
+        }
+        let mut fit = 0;
+        for (_, record) in &batch.requests {
+            let full = count == ENTRY_REQUESTS || bytes + record.payload.len() > ENTRY_BYTES;
+            if full && count > 0 {
+                break;
+            }
+            (fit, count) = (fit + 1, count + 1);
+            bytes += record.payload.len();
+        }
+        if fit > 0 {
+            taken.push(batch.cut(fit));
+        }
+        if batch.requests.is_empty() {
+            batches.pop_front();
+            continue;
+        }
+        break;
+    }
+    taken
 }
 
 impl Batch {
@@ -317,7 +406,7 @@ impl Batch {
         }
     }
 
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let records = self.requests.iter();
         records.map(|(_, record)| record.payload.len()).sum()
     }
@@ -330,6 +419,24 @@ impl Batch {
             sink: self.sink.clone(),
             ..*self
         }
+    }
+
+    /// Splits off the requests of urgency `least` or more. A forwarded batch is taken whole or not at all.
+    fn take_urgent(&mut self, least: Urgency) -> Option<Self> {
+        let is_urgent = |(_, record): &(u64, Record)| Urgency::of(record) >= least;
+        let can_take = match self.forwarded {
+            Some(_) => self.requests.iter().all(is_urgent),
+            None => self.requests.iter().any(is_urgent),
+        };
+        can_take.then(|| {
+            let (requests, rest) = self.requests.drain(..).partition(is_urgent);
+            self.requests = rest;
+            Self {
+                requests,
+                sink: self.sink.clone(),
+                ..*self
+            }
+        })
     }
 
     fn into_waiters(self) -> Waiters {
@@ -407,134 +514,4 @@ impl Drop for InFlight {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::replies::Replies;
-    use keystead_state::Outcome;
-
-    #[derive(Default)]
-    struct RecordingSink(Mutex<Vec<(u64, Outcome)>>);
-
-    impl ReplySink for RecordingSink {
-        fn deliver(&self, replies: Vec<(u64, Outcome)>) {
-            self.0.lock().extend(replies);
-        }
-    }
-
-    fn record(size: usize) -> Record {
-        Record {
-            payload: vec![0; size].into(),
-            ..Default::default()
-        }
-    }
-
-    fn sizes(queue: &Arc<ProposalQueue>) -> Option<Vec<usize>> {
-        let (draft, _) = queue.take(1)?;
-        Some(
-            draft
-                .records
-                .iter()
-                .map(|record| record.payload.len())
-                .collect(),
-        )
-    }
-
-    #[test]
-    fn an_entry_is_limited_by_requests_and_bytes_and_a_large_request_gets_its_own() {
-        let queue = ProposalQueue::new(Duration::from_secs(1));
-        let sink: Arc<dyn ReplySink> = Arc::new(RecordingSink::default());
-        let large = ENTRY_BYTES + 1;
-        let push = |requests| queue.push(&sink, requests, u64::MAX);
-        push((0..600).map(|token| (token, record(1))).collect());
-        push(vec![
-            (600, record(large)),
-            (601, record(large)),
-            (602, record(2)),
-        ]);
-        push(vec![(603, record(ENTRY_BYTES - 2)), (604, record(1))]);
-        let expected = [
-            vec![1; 512],
-            vec![1; 88],
-            vec![large],
-            vec![large],
-            vec![2, ENTRY_BYTES - 2],
-            vec![1],
-        ];
-        for entry in expected {
-            assert_eq!(sizes(&queue), Some(entry));
-        }
-        assert_eq!(sizes(&queue), None);
-        let waiting = queue.waiting.lock();
-        assert_eq!(
-            (waiting.requests, waiting.bytes, waiting.batches.len()),
-            (0, 0, 0)
-        );
-    }
-
-    #[test]
-    fn the_next_entry_waits_until_the_last_permit_is_dropped() {
-        let queue = ProposalQueue::new(Duration::from_secs(1));
-        let sink: Arc<dyn ReplySink> = Arc::new(RecordingSink::default());
-        queue.push(&sink, vec![(0, record(1))], u64::MAX);
-        let (_, permit) = queue.take(1).unwrap();
-        queue.push(&sink, vec![(1, record(2))], u64::MAX);
-        let copy = permit.clone();
-        drop(permit);
-        assert_eq!(sizes(&queue), None);
-        drop(copy);
-        assert_eq!(sizes(&queue), Some(vec![2]));
-    }
-
-    #[test]
-    fn a_leaders_own_requests_are_proposed_in_its_term_or_refused() {
-        for (term, refused) in [(3, false), (4, true)] {
-            let queue = ProposalQueue::new(Duration::from_secs(1));
-            let told = Arc::new(RecordingSink::default());
-            let sink: Arc<dyn ReplySink> = told.clone();
-            queue.push_in_term(&sink, vec![(7, record(1))], 3, u64::MAX);
-            assert_eq!(queue.take(term).is_none(), refused, "term {term}");
-            let refusals = if refused {
-                vec![(7, Err(Refusal::NoLeader))]
-            } else {
-                vec![]
-            };
-            assert_eq!(*told.0.lock(), refusals, "term {term}");
-        }
-    }
-
-    #[test]
-    fn overdue_dropped_and_late_requests_are_refused() {
-        let queue = ProposalQueue::new(Duration::from_secs(1));
-        let told = Arc::new(RecordingSink::default());
-        let sink: Arc<dyn ReplySink> = told.clone();
-        queue.push(&sink, vec![(7, record(1)), (8, record(1))], u64::MAX);
-        assert!(queue.take_overdue(Instant::now()).is_empty());
-        for (_, waiters) in queue.take_overdue(Instant::now() + Duration::from_secs(2)) {
-            waiters.refuse(&Refusal::Timeout);
-        }
-        queue.push(&sink, vec![(9, record(1))], u64::MAX);
-        let (draft, _) = queue.take(1).unwrap();
-        drop(Replies::to(draft.waiters));
-        queue.close();
-        queue.push(&sink, vec![(10, record(1))], u64::MAX);
-        let expected = [
-            (7, Err(Refusal::Timeout)),
-            (8, Err(Refusal::Timeout)),
-            (9, Err(Refusal::Stopped)),
-            (10, Err(Refusal::Stopped)),
-        ];
-        assert_eq!(*told.0.lock(), expected);
-    }
-
-    #[test]
-    fn requests_are_refused_while_the_queue_holds_more_than_the_given_room() {
-        let queue = ProposalQueue::new(Duration::from_secs(1));
-        let told = Arc::new(RecordingSink::default());
-        let sink: Arc<dyn ReplySink> = told.clone();
-        queue.push(&sink, vec![(1, record(9))], 0);
-        queue.push(&sink, vec![(2, record(1))], 8);
-        queue.push(&sink, vec![(3, record(1))], 9);
-        assert_eq!(*told.0.lock(), [(2, Err(Refusal::TooManyRequests))]);
-        assert_eq!(sizes(&queue), Some(vec![9, 1]));
-    }
-}
+mod tests;

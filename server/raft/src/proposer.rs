@@ -2,7 +2,7 @@
 //!
 //! `Consensus::propose` queues requests from any thread, and one task on the core thread takes them out. If no entry is in
 //! flight, it proposes at once. If another member leads, the requests are forwarded to it; without a leader they stay in the
-//! queue.
+//! queue. They also wait there while the flusher is behind (`urgency.rs`).
 //! A request is proposed again only if it certainly did not enter any log. Otherwise its `Replies` report the result, which
 //! may be unknown.
 
@@ -24,17 +24,22 @@ use crate::callbacks::ReplySink;
 use crate::encoding;
 use crate::forwarded_writes::ForwardedWrites;
 use crate::leadership::{Leader, Leadership};
+use crate::member_state::MemberState;
 use crate::peers::{ConnectionError, Peers};
 use crate::proposal_queue::{Batch, EntryDraft, InFlightPermit, ProposalQueue, oldest};
 use crate::raft_handle::Raft;
 use crate::replies::Replies;
 use crate::task::spawn;
 use crate::type_config::{Callback, Proposal, TypeConfig};
+use crate::urgency::Urgency;
 
-/// Unanswered messages to the leader. With two, one can be processed while the next is collected.
+/// Unanswered messages to the leader. With two, one can be processed while the next is collected. One more is allowed without
+/// bulk, which may be waiting for the leader's flusher.
 const MAX_FORWARDS: usize = 2;
 /// The pause after the leader could not be reached or refused an entry.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often to check the flusher while requests wait for it.
+const BACKLOG_STEP: Duration = Duration::from_millis(5);
 /// The precision of proposal deadlines.
 const DEADLINE_STEP: Duration = Duration::from_millis(250);
 
@@ -46,7 +51,11 @@ pub(crate) struct Proposer {
     forwards: Arc<ForwardedWrites>,
     leading: watch::Receiver<Leadership>,
     /// Unanswered entries and forwarded messages, oldest first.
-    proposed: VecDeque<(Instant, Weak<Replies>)>,
+    proposed: VecDeque<Proposed>,
+    /// Their payload bytes, which will soon wait for a flush.
+    proposed_bytes: u64,
+    member_state: Arc<MemberState>,
+    unflushed_limit_bytes: u64,
     returned: mpsc::UnboundedReceiver<Returned>,
     returns: mpsc::UnboundedSender<Returned>,
     /// The number of forwarded messages without an answer.
@@ -58,6 +67,14 @@ pub(crate) struct Proposer {
     disconnected: Option<Instant>,
     /// Nothing is proposed or forwarded before this time.
     paused_until: Option<Instant>,
+}
+
+/// An entry or a forwarded message.
+struct Proposed {
+    /// When its oldest request was queued.
+    since: Instant,
+    bytes: u64,
+    replies: Weak<Replies>,
 }
 
 /// The end of an attempt. There is at most one for each entry or message.
@@ -84,6 +101,8 @@ impl Proposer {
         peers: Peers,
         forwards: Arc<ForwardedWrites>,
         leading: watch::Receiver<Leadership>,
+        member_state: Arc<MemberState>,
+        unflushed_limit_bytes: u64,
     ) -> Self {
         let (returns, returned) = mpsc::unbounded_channel();
         Self {
@@ -93,6 +112,9 @@ impl Proposer {
             forwards,
             leading,
             proposed: VecDeque::new(),
+            proposed_bytes: 0,
+            member_state,
+            unflushed_limit_bytes,
             returned,
             returns,
             forwards_in_flight: 0,
@@ -108,11 +130,12 @@ impl Proposer {
         let mut deadlines = tokio::time::interval(DEADLINE_STEP);
         deadlines.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let queue = self.queue.clone();
-        let mut leading_gone = false;
+        let (mut leading_gone, mut waits_for_flush) = (false, false);
         while !self.is_done() {
-            let paused_until = self.paused_until;
+            let next_check = waits_for_flush.then(|| Instant::now() + BACKLOG_STEP);
+            let resume_at = self.paused_until.or(next_check);
             let resumed = async {
-                match paused_until {
+                match resume_at {
                     Some(until) => tokio::time::sleep_until(until).await,
                     None => std::future::pending().await,
                 }
@@ -127,7 +150,7 @@ impl Proposer {
                 () = resumed => self.paused_until = None,
                 _ = deadlines.tick() => self.expire(Instant::now()),
             }
-            self.pass_on().await;
+            waits_for_flush = self.pass_on().await;
         }
     }
 
@@ -141,33 +164,59 @@ impl Proposer {
         }
     }
 
-    /// Proposes the queued requests if this member leads, or forwards them to the leader.
-    async fn pass_on(&mut self) {
+    /// Proposes the queued requests if this member leads, or forwards them to the leader. Returns whether some wait for the
+    /// flusher.
+    async fn pass_on(&mut self) -> bool {
         let leader = self.leading.borrow().leader;
-        match leader {
-            Leader::Me { term } => {
-                while self.paused_until.is_none()
-                    && let Some((draft, permit)) = self.queue.take(term)
-                {
-                    self.propose(term, draft, permit).await;
+        while self.paused_until.is_none() {
+            let least = self.least_urgency();
+            match leader {
+                Leader::Me { term } => {
+                    if let Some((draft, permit)) = self.queue.take(term, least) {
+                        self.propose(term, draft, permit).await;
+                        continue;
+                    }
                 }
-            }
-            Leader::Other { id, term } => {
-                while self.forwards_in_flight < MAX_FORWARDS
-                    && self.paused_until.is_none()
-                    && let Some(batches) = self.queue.take_forward()
-                {
-                    self.forward(id, term, batches);
+                Leader::Other { id, term } => {
+                    if let Some(batches) = self.next_forward(least) {
+                        self.forward(id, term, batches);
+                        continue;
+                    }
                 }
+                Leader::Unknown => break,
             }
-            Leader::Unknown => {}
+            return least > Urgency::Bulk && !self.queue.is_empty();
         }
+        false
+    }
+
+    fn least_urgency(&mut self) -> Urgency {
+        self.forget_answered();
+        let unflushed = self.member_state.unflushed_bytes() + self.proposed_bytes;
+        Urgency::least_admitted(unflushed, self.unflushed_limit_bytes)
+    }
+
+    fn next_forward(&self, least: Urgency) -> Option<Vec<Batch>> {
+        match self.forwards_in_flight {
+            ..MAX_FORWARDS => self.queue.take_forward(least),
+            MAX_FORWARDS => self.queue.take_forward(least.max(Urgency::Normal)),
+            _ => None,
+        }
+    }
+
+    fn note_proposed(&mut self, since: Instant, bytes: usize, replies: &Arc<Replies>) {
+        self.proposed_bytes += bytes as u64;
+        self.proposed.push_back(Proposed {
+            since,
+            bytes: bytes as u64,
+            replies: Arc::downgrade(replies),
+        });
     }
 
     fn forward(&mut self, leader: u64, term: u64, batches: Vec<Batch>) {
         let replies = Replies::to(batches.iter().map(Batch::waiters).collect());
-        self.proposed
-            .push_back((oldest(&batches), Arc::downgrade(&replies)));
+        let bytes = batches.iter().map(Batch::bytes).sum();
+        self.note_proposed(oldest(&batches), bytes, &replies);
         let (number, over) = self.forwards.begin(term, replies);
         let records = batches.iter().flat_map(|batch| &batch.requests);
         let what = ask::What::Forward(peer::Forward {
@@ -255,8 +304,8 @@ impl Proposer {
             // term begins.
             Ok(answer::What::Taken(_)) | Err(ConnectionError::Lost(_)) => return,
             Ok(answer::What::Refused(refused)) => match refused.reason() {
-                Reason::NotLeader => None,
-                Reason::TooMany => Some(Refusal::TooManyRequests),
+                // Only a leader of an earlier release refuses writes while it is busy.
+                Reason::NotLeader | Reason::TooMany => None,
                 Reason::NotUnderstood => Some(Refusal::NotUnderstood(refused.text.into())),
                 _ => return,
             },
@@ -281,7 +330,6 @@ impl Proposer {
     }
 
     async fn propose(&mut self, term: u64, draft: EntryDraft, permit: InFlightPermit) {
-        self.forget_answered();
         let EntryDraft {
             since,
             records,
@@ -290,8 +338,8 @@ impl Proposer {
             term_bound,
         } = draft;
         let replies = Replies::to(waiters);
-        self.proposed.push_back((since, Arc::downgrade(&replies)));
         let stored = encoding::command(records, origins);
+        self.note_proposed(since, stored.len(), &replies);
         let proposal = Proposal {
             stored: stored.clone(),
             permit: Some(permit),
@@ -319,16 +367,13 @@ impl Proposer {
     }
 
     fn forget_answered(&mut self) {
-        let answered = |replies: &Weak<Replies>| {
-            replies
+        while let Some(first) = self.proposed.front()
+            && first
+                .replies
                 .upgrade()
                 .is_none_or(|replies| replies.are_delivered())
-        };
-        while self
-            .proposed
-            .front()
-            .is_some_and(|(_, replies)| answered(replies))
         {
+            self.proposed_bytes -= first.bytes;
             self.proposed.pop_front();
         }
     }
@@ -344,11 +389,10 @@ impl Proposer {
         for (since, waiters) in self.queue.take_overdue(now) {
             waiters.refuse(&refusal(since));
         }
-        for (since, replies) in &self.proposed {
-            if now.duration_since(*since) <= self.queue.deadline {
-                break;
-            }
-            if let Some(replies) = replies.upgrade() {
+        for Proposed { since, replies, .. } in &self.proposed {
+            if now.duration_since(*since) > self.queue.deadline
+                && let Some(replies) = replies.upgrade()
+            {
                 replies.refuse(&refusal(*since));
             }
         }
@@ -366,8 +410,6 @@ pub(crate) enum ForwardAnswer {
     Accepted,
     /// The batch is in no log, because this member does not lead in its term.
     NotLeader,
-    /// The batch is in no log, because too much waits here.
-    TooMany,
 }
 
 impl ForwardSink {
@@ -384,7 +426,6 @@ impl ReplySink for ForwardSink {
         };
         let said = match replies.first() {
             Some((_, Err(Refusal::NoLeader))) => ForwardAnswer::NotLeader,
-            Some((_, Err(Refusal::TooManyRequests))) => ForwardAnswer::TooMany,
             _ => ForwardAnswer::Accepted,
         };
         // The connection may be gone.

@@ -127,8 +127,7 @@ impl Space {
     }
 }
 
-/// The alarm of `member_id`. It is raised through the log, with one proposal at a time. The proposal ignores the limit of
-/// unflushed bytes, because a full disk is what makes them pile up.
+/// The alarm of `member_id`. It is raised through the log, with one proposal at a time.
 pub(crate) fn alarm(reader: Reader, queue: Arc<ProposalQueue>, member_id: u64) -> Alarm {
     let alarm = AlarmType::Nospace.into();
     let alarm_member = AlarmMember { member_id, alarm };
@@ -148,7 +147,7 @@ pub(crate) fn alarm(reader: Reader, queue: Arc<ProposalQueue>, member_id: u64) -
         is_raised: Arc::new(move || reader.alarms().contains(&alarm_member)),
         propose: Arc::new(move || {
             if !proposed.0.swap(true, Ordering::AcqRel) {
-                queue.push(&sink, vec![(0, record.clone())], u64::MAX);
+                queue.push(&sink, vec![(0, record.clone())]);
             }
         }),
     }

@@ -30,7 +30,7 @@ pub struct QueueDepth {
     pub unit: Unit,
     /// The current length.
     pub depth: u64,
-    /// Above this length, callers are refused or must wait.
+    /// Above this length, callers must wait.
     pub limit: u64,
 }
 

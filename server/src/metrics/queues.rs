@@ -30,14 +30,14 @@ pub(super) fn collect(member: &Member, families: &mut Families) {
             "keystead_queue_entries",
             "Entries that wait in a queue.",
             "keystead_queue_limit_entries",
-            "Entries that may wait in a queue before callers are refused.",
+            "Entries that may wait in a queue before callers wait.",
         ),
         (
             Unit::Bytes,
             "keystead_queue_bytes",
             "Bytes that wait in a queue.",
             "keystead_queue_limit_bytes",
-            "Bytes that may wait in a queue before callers are refused or wait.",
+            "Bytes that may wait in a queue before callers wait.",
         ),
     ] {
         let counted = || queues.iter().filter(|queue| queue.unit == unit);

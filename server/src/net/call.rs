@@ -130,6 +130,11 @@ impl Call {
         Ok((self.metadata, incoming, self.reply.open()?))
     }
 
+    /// Ready when the client is gone.
+    pub fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
+        self.reply.poll_closed(cx)
+    }
+
     /// Refuses the call.
     pub fn refuse(self, status: &GrpcStatus) {
         self.reply.refuse(status);

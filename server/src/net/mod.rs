@@ -48,7 +48,7 @@ pub use shard::{Shards, StartShards};
 pub trait Handler: 'static {
     /// Handles one call. It runs on the shard's thread and must not block. It may answer at once,
     /// spawn a local task, or keep the call's [`Reply`] for later.
-    fn handle(&self, call: Call);
+    fn handle(self: &Rc<Self>, call: Call);
 
     /// Returns the call counter for a new connection. `remote` is None for a Unix socket.
     fn connected(&self, remote: Option<SocketAddr>) -> Rc<ClientMeter>;

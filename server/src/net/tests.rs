@@ -47,7 +47,7 @@ impl Handler for Echo {
         ClientMeter::new(calls, remote, WarnAfter::default(), None)
     }
 
-    fn handle(&self, call: Call) {
+    fn handle(self: &Rc<Self>, call: Call) {
         match call.path() {
             "/t/Echo" => call.unary(|message, _, reply| reply.answer(framed(&message))),
             "/t/Length" => {

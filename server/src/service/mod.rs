@@ -1,6 +1,7 @@
 //! The services of one shard. This file maps the path of a call to its method, and each service has
 //! a file of its own. Services only translate requests; the replicated state executes them.
 
+mod admission;
 mod auth;
 mod client_requests;
 mod cluster;
@@ -46,6 +47,7 @@ use crate::proposals::Proposals;
 use crate::task::spawn_local;
 use crate::watch::{Hub, HubQueue, Limits};
 
+use admission::Admission;
 use auth::Auth;
 use cluster::Cluster;
 use election::Election;
@@ -147,6 +149,7 @@ const RANGE: &str = "/etcdserverpb.KV/Range";
 pub struct Services {
     member: Arc<Member>,
     metrics: Arc<ShardMetrics>,
+    admission: Admission,
     kv: Kv,
     watch: Watch,
     lease: Lease,
@@ -172,6 +175,7 @@ impl Services {
         let changes = hub.changes();
         metrics.watch.get_or_init(|| hub.metrics());
         Self {
+            admission: Admission::new(member.consensus.clone()),
             kv: Kv::new(member.clone(), proposals.clone()),
             watch: Watch::new(member.clone(), hub, stream_monitor.clone()),
             lease: Lease::new(
@@ -231,11 +235,20 @@ impl Handler for Services {
         ClientMeter::new(self.metrics.calls.clone(), remote, warn_after, traces)
     }
 
-    fn handle(&self, call: Call) {
-        match self.admit(&call) {
-            Ok(()) => self.route(call),
-            Err(refusal) => call.refuse(&refusal.into()),
+    fn handle(self: &Rc<Self>, mut call: Call) {
+        if let Err(refusal) = self.check(&call) {
+            return call.refuse(&refusal.into());
         }
+        let Some(urgency) = self.admission.must_wait(&call) else {
+            return self.route(call);
+        };
+        let services = self.clone();
+        spawn_local(async move {
+            match services.admission.wait(&mut call, urgency).await {
+                Ok(_turn) => services.route(call),
+                Err(status) => call.refuse(&status),
+            }
+        });
     }
 
     fn answer(&self, request: HttpRequest) -> impl Future<Output = Response<ResponseBody>> + use<> {
@@ -245,7 +258,7 @@ impl Handler for Services {
 
 impl Services {
     /// Checks the rules that apply to all calls, in etcd's order.
-    fn admit(&self, call: &Call) -> Result<(), Refusal> {
+    fn check(&self, call: &Call) -> Result<(), Refusal> {
         if self.member.consensus.is_learner() && !LEARNERS.contains(&call.path()) {
             return Err(Refusal::LearnerUnsupported);
         }

@@ -62,28 +62,21 @@ fn the_results_of_one_entry_for_one_sink_come_in_one_call() {
 }
 
 #[test]
-fn a_full_queue_refuses_requests_at_once() {
+fn writes_wait_for_the_flusher_and_none_is_refused() {
+    const LIMIT_BYTES: u64 = 1 << 20;
     let tmp = tempfile::tempdir().unwrap();
-    let (consensus, _) = start(config(tmp.path()));
-    let collected = Arc::new(Collected::default());
-    let sink: Arc<dyn ReplySink> = collected.clone();
-    consensus.propose(
-        &sink,
-        (0..20_000).map(|token| (token, put("k", "v"))).collect(),
-    );
-    let replies = collected.wait_for(20_000);
-    assert!(
-        replies
-            .iter()
-            .all(|(_, outcome)| *outcome == Err(Refusal::TooManyRequests))
-    );
-    assert_eq!(
-        propose(&consensus, vec![put("k", "v")])
-            .iter()
-            .map(revision)
-            .collect::<Vec<_>>(),
-        [2]
-    );
+    let (consensus, _) = start(crate::Config {
+        unflushed_limit_bytes: LIMIT_BYTES,
+        flush_interval: std::time::Duration::from_millis(10),
+        // Puts the deadline of proposals beyond the test's own.
+        election_timeout: super::TIMEOUT,
+        ..config(tmp.path())
+    });
+    let value = "v".repeat(64 << 10);
+    let outcomes = propose(&consensus, vec![put("k", &value); 200]);
+    assert!(outcomes.iter().map(revision).eq(2..202));
+    // Two entries may be on their way when the limit is reached.
+    assert!(consensus.counters().store.flushes >= 200 * value.len() as u64 / (3 * LIMIT_BYTES));
     stop(consensus);
 }
 

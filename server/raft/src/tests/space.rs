@@ -129,19 +129,6 @@ fn one(consensus: &Consensus, record: Record) -> Outcome {
     propose(consensus, vec![record]).remove(0)
 }
 
-/// Like [`one`], but repeats the request while the member is busy.
-fn in_the_end(consensus: &Consensus, record: &Record) -> Outcome {
-    let mut outcome = one(consensus, record.clone());
-    eventually("the member takes it", || {
-        let busy = outcome == Err(Refusal::TooManyRequests);
-        if busy {
-            outcome = one(consensus, record.clone());
-        }
-        !busy
-    });
-    outcome
-}
-
 /// Puts until NOSPACE refuses a put. Values have the size that wastes the most space in the store. Returns the number of
 /// successful puts.
 fn put_until_refused(consensus: &Consensus) -> usize {
@@ -153,7 +140,6 @@ fn put_until_refused(consensus: &Consensus) -> usize {
             match outcome {
                 Ok(_) => taken += 1,
                 Err(Refusal::NoSpace) => return taken,
-                Err(Refusal::TooManyRequests) => std::thread::sleep(Duration::from_millis(1)),
                 Err(other) => panic!("refused for {other:?}"),
             }
         }
@@ -166,14 +152,14 @@ fn come_back(consensus: &Consensus, reader: &Reader) {
     assert_eq!(reader.alarms(), [NO_SPACE]);
     assert_eq!(dump(reader).1.len(), 32);
     // If the alarm is disarmed before any space was freed, it must be raised again while there is still a reserve.
-    in_the_end(consensus, &disarm()).unwrap();
+    one(consensus, disarm()).unwrap();
     put_until_refused(consensus);
     assert_eq!(reader.alarms(), [NO_SPACE]);
     for n in 0..16 {
-        in_the_end(consensus, &delete(&format!("k{n}"))).unwrap();
+        one(consensus, delete(&format!("k{n}"))).unwrap();
     }
     let current = dump(reader).0;
-    in_the_end(consensus, &compact(current)).unwrap();
+    one(consensus, compact(current)).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -183,9 +169,9 @@ fn come_back(consensus: &Consensus, reader: &Reader) {
         tokio::time::timeout(TIMEOUT, compacted).await.unwrap();
         consensus.defragment().await.unwrap();
     });
-    in_the_end(consensus, &disarm()).unwrap();
+    one(consensus, disarm()).unwrap();
     for n in 0..32 {
-        in_the_end(consensus, &put(&format!("k{n}"), "after")).unwrap();
+        one(consensus, put(&format!("k{n}"), "after")).unwrap();
     }
     runtime.block_on(consensus.flush()).unwrap();
     assert_eq!(reader.alarms(), []);
@@ -243,7 +229,7 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
     let value = "v".repeat(64 << 10);
     let refused = (0..200).find_map(|n| one(&consensus, put(&format!("k{n}"), &value)).err());
     assert!(
-        matches!(refused, Some(Refusal::NoSpace | Refusal::TooManyRequests)),
+        matches!(refused, Some(Refusal::NoSpace | Refusal::Timeout)),
         "{refused:?}"
     );
     eventually("the alarm stands", || reader.alarms() == [NO_SPACE]);
@@ -259,8 +245,8 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
     eventually("what waited is flushed", || {
         reader.store().sizes().unflushed_bytes == 0
     });
-    in_the_end(&consensus, &disarm()).unwrap();
-    in_the_end(&consensus, &put("after", "v")).unwrap();
+    one(&consensus, disarm()).unwrap();
+    one(&consensus, put("after", "v")).unwrap();
     stop(consensus);
 }
 

@@ -73,7 +73,7 @@ pub(crate) struct ServerContext {
     pub(crate) reader: keystead_state::Reader,
     pub(crate) flusher: flusher::Handle,
     pub(crate) install_marker: Arc<InstallMarker>,
-    /// While more than this waits for a flush, forwarded writes are refused and appends wait.
+    /// While more than this waits for a flush, appends wait.
     pub(crate) unflushed_limit_bytes: u64,
 }
 
@@ -563,17 +563,10 @@ impl PeerServer {
         let records: Result<_, _> = records.into_iter().map(admit).collect();
         let records = records.map_err(|refusal| (Reason::NotUnderstood, refusal.to_string()))?;
         let (sink, answered) = ForwardSink::new();
-        let unflushed = self.shared.member_state.unflushed_bytes();
-        let Some(room) = self.context.unflushed_limit_bytes.checked_sub(unflushed) else {
-            return Err((Reason::TooMany, "too much waits for a flush".to_owned()));
-        };
         let forwarded = (term, ForwardId { sender, number });
-        self.context
-            .queue
-            .push_forwarded(sink, records, forwarded, room);
+        self.context.queue.push_forwarded(sink, records, forwarded);
         match answered.await {
             Ok(ForwardAnswer::NotLeader) => Err((Reason::NotLeader, String::new())),
-            Ok(ForwardAnswer::TooMany) => Err((Reason::TooMany, String::new())),
             // If the sink was dropped without an answer, the entry may be in the log or not.
             Ok(ForwardAnswer::Accepted) | Err(_) => Ok(answer::What::Taken(Nothing {})),
         }

@@ -1,0 +1,37 @@
+//! Which records may enter the log while the flusher is behind. The others wait in the proposal queue.
+
+use keystead_proto::internal::{Record, RecordKind};
+
+/// How long a record keeps its turn as more and more data waits for a flush.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    /// Puts and transactions, which cause the backlog. They wait first.
+    Bulk,
+    /// Deletions, compactions, leases and all other requests of clients.
+    Normal,
+    /// Alarms and the leader's own decisions. They are few and small, and a full disk must not hold them back.
+    Essential,
+}
+
+impl Urgency {
+    pub(crate) fn of(record: &Record) -> Self {
+        match record.kind() {
+            RecordKind::Put | RecordKind::Txn => Self::Bulk,
+            RecordKind::Alarm => Self::Essential,
+            _ if record.own => Self::Essential,
+            _ => Self::Normal,
+        }
+    }
+
+    /// The least urgency that may enter the log while `unflushed_bytes` wait for a flush. The last quarter of the limit is kept
+    /// free of bulk.
+    pub(crate) fn least_admitted(unflushed_bytes: u64, limit_bytes: u64) -> Self {
+        if unflushed_bytes > limit_bytes {
+            Self::Essential
+        } else if unflushed_bytes > limit_bytes - limit_bytes / 4 {
+            Self::Normal
+        } else {
+            Self::Bulk
+        }
+    }
+}
