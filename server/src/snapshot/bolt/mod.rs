@@ -14,6 +14,8 @@
 //! `internal/common` (`page.go`, `meta.go`, `bucket.go`). Only the metas have checksums.
 
 mod reader;
+#[cfg(test)]
+mod rules;
 mod writer;
 
 pub use reader::{Bucket, Damage, Reader};

@@ -199,15 +199,19 @@ impl Leaf {
     }
 }
 
-/// Returns how many of `children` one branch page takes. It is at least two, so that each level is
-/// smaller than the one below.
+/// Returns how many of `children` one branch page takes. It takes at least two and never leaves a single one, because
+/// bbolt panics when it deletes below a branch with one child.
 fn fitting(children: &[(Vec<u8>, u64)]) -> usize {
     let mut bytes = PAGE_HEADER_BYTES;
     let full = children.iter().position(|(key, _)| {
         bytes += ELEMENT_BYTES + key.len();
         bytes > PAGE_BYTES
     });
-    full.unwrap_or(children.len()).max(2).min(children.len())
+    match full.unwrap_or(children.len()).max(2) {
+        taken if taken + 1 != children.len() => taken,
+        2 => 3,
+        taken => taken - 1,
+    }
 }
 
 fn page_header(id: u64, flags: u16, count: u16, overflow: u32) -> [u8; PAGE_HEADER_BYTES] {
