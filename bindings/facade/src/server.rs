@@ -3,10 +3,10 @@
 //! This file knows only the command line of `keystead serve`. It never sends requests to the member.
 
 use std::ffi::OsString;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, Permissions};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
@@ -247,6 +247,7 @@ impl Held {
         };
         let run = tempfile::Builder::new()
             .prefix("keystead-")
+            .permissions(Permissions::from_mode(0o700))
             .tempdir_in(parent)?;
         let log = run.path().join("log");
         let log = OpenOptions::new()

@@ -2,7 +2,6 @@
 //! starts it before anything else.
 
 use std::fmt;
-use std::fs::OpenOptions;
 use std::io::{IsTerminal, stderr, stdout};
 use std::path::Path;
 use std::sync::Mutex;
@@ -133,7 +132,7 @@ fn layer(
                 let file = RotatingFile::open(Path::new(path), settings.clone());
                 BoxMakeWriter::new(Mutex::new(file.map_err(unusable)?))
             } else {
-                let file = OpenOptions::new().create(true).append(true).open(path);
+                let file = super::rotation::append_to(Path::new(path));
                 BoxMakeWriter::new(Mutex::new(file.map_err(unusable)?))
             }
         }

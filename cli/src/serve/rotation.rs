@@ -149,7 +149,7 @@ impl Write for RotatingFile {
 }
 
 /// Only the member's user may read the files, because the lines can contain keys.
-fn append_to(path: &Path) -> io::Result<File> {
+pub(super) fn append_to(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.create(true).append(true).mode(0o600).open(path)
 }

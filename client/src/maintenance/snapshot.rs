@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -109,6 +110,7 @@ impl Client {
 
     /// Saves a snapshot of the connected member to `path`, and calls `progress` after each part. The file appears at
     /// `path` only when it is complete, verified and synced to disk. After an error there is no file.
+    /// Only its owner may read it, because it holds all values and password hashes.
     ///
     /// # Errors
     /// `File`: the file cannot be written. `Corrupt`: the data does not match its digest. See [`Snapshot::next`] for
@@ -200,7 +202,13 @@ struct Unfinished {
 
 impl Unfinished {
     fn create(path: PathBuf) -> io::Result<Unfinished> {
-        let file = File::create(&path)?;
+        // A file left by an interrupted save would keep its mode. If it cannot be removed, `open` fails.
+        let _ = fs::remove_file(&path);
+        let file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path)?;
         Ok(Unfinished { path, file })
     }
 
@@ -274,6 +282,24 @@ mod tests {
             assert_eq!(pushed(short, size).expect_err("cut").kind, Kind::Corrupt);
         }
         assert!(pushed(b"", 1).is_err());
+    }
+
+    #[test]
+    fn only_the_owner_may_read_a_snapshot_whatever_files_were_there() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let path = directory.path().join("snapshot.db");
+        for old in [&path, &path.with_extension("db.part")] {
+            fs::write(old, "old").expect("written");
+            fs::set_permissions(old, fs::Permissions::from_mode(0o644)).expect("set");
+        }
+        let (parts, waiting) = mpsc::channel(2);
+        for part in [Part::More(Sha256::digest([]).to_vec().into()), Part::End] {
+            parts.try_send(part).expect("there is room");
+        }
+        write(&path, waiting).expect("saved");
+        let mode = fs::metadata(&path).expect("a file").permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
     }
 
     #[test]
