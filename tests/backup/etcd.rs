@@ -24,7 +24,6 @@ async fn data_of_etcd_move_to_keystead_and_back() {
     for seed in first..first + times("KEYSTEAD_PROGRAMS", 1, LONG_PROGRAMS) {
         println!("program of KEYSTEAD_SEED={seed}");
         let (Some(etcd), Some(etcdutl)) = (Server::etcd().await, oracle("etcdutl")) else {
-            println!("skipped: etcd is not installed");
             return;
         };
         let mut s = Session::new(etcd);
@@ -92,7 +91,6 @@ async fn add_users_and_an_alarm(s: &mut Session) {
 #[tokio::test]
 async fn a_bumped_revision_gives_the_same_answers_as_in_etcd() {
     let Some(etcdutl) = oracle("etcdutl") else {
-        println!("skipped: etcd is not installed");
         return;
     };
     let mut s = Session::new(Server::keystead().await);
@@ -123,7 +121,6 @@ async fn a_bumped_revision_gives_the_same_answers_as_in_etcd() {
 async fn the_data_of_a_killed_etcd_are_refused_until_they_are_complete() {
     // Writes stay in etcd's log until the database is written.
     let Some(etcd) = Server::start(Kind::Etcd, &["--backend-batch-interval=1h"], &[]).await else {
-        println!("skipped: etcd is not installed");
         return;
     };
     let data = PathBuf::from(etcd.flag("--data-dir"));

@@ -73,7 +73,7 @@ const TIMING: [&str; 5] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_passes_the_chaos_checkers() {
     if !is_long() {
-        return println!("skipped: only the long run tests etcd");
+        return keystead_tests::skip("only the long run tests etcd");
     }
     let arguments = [
         &TIMING[..],

@@ -11,11 +11,9 @@ use super::{client as connect, eventually, increment, keys_below, number, on_eac
 const WORKERS: usize = 3;
 const ROUNDS: usize = 20;
 
-/// Runs the Go program and the closure `rust` at the same time, on each server. Prints that it was skipped if Go is
-/// missing.
+/// Runs the Go program and the closure `rust` at the same time, on each server. Skips the test if Go is missing.
 async fn with_go(thing: &'static str, rust: impl AsyncFn(&mut Server)) {
     let Some(program) = oracle("concurrency") else {
-        println!("skipped: Go is not installed");
         return;
     };
     on_each(async |server| {

@@ -46,16 +46,17 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The servers that every test runs on.
 const SERVERS: [Kind; 2] = [Kind::Keystead, Kind::Etcd];
 
-/// Runs a test on a new server of each kind, at the same time. Prints that it was skipped if etcd is not installed.
+/// Runs a test on a new server of each kind, at the same time. Reports a skip if etcd is not installed.
 async fn on_each(test: impl AsyncFn(&mut Server)) {
     on_each_with(&[], test).await;
 }
 
 /// Like [`on_each`], with additional arguments for the servers.
 async fn on_each_with(arguments: &[&str], test: impl AsyncFn(&mut Server)) {
-    let run = async |kind| match Server::start(kind, arguments, &[]).await {
-        Some(mut server) => test(&mut server).await,
-        None => println!("skipped on {kind:?}: it is not installed"),
+    let run = async |kind| {
+        if let Some(mut server) = Server::start(kind, arguments, &[]).await {
+            test(&mut server).await;
+        }
     };
     futures::future::join_all(SERVERS.map(run)).await;
 }

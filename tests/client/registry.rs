@@ -173,7 +173,6 @@ async fn a_registration_is_repeated_after_its_session_was_lost_and_reports_the_r
 #[tokio::test]
 async fn go_and_rust_find_each_others_endpoints() {
     let Some(program) = oracle("concurrency") else {
-        println!("skipped: Go is not installed");
         return;
     };
     on_each(async |server| {

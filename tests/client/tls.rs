@@ -253,7 +253,6 @@ async fn etcd_accepts_only_clients_with_a_trusted_certificate() {
         ],
         &[],
     ) else {
-        println!("skipped: etcd is not installed");
         return;
     };
     server.listen_encrypted();

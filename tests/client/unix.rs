@@ -12,7 +12,6 @@ use super::{SERVERS, TIMEOUT};
 async fn calls_watches_and_locks_over_a_socket_file_survive_a_restart() {
     for kind in SERVERS {
         let Some(mut server) = Server::prepare(kind, &[], &[]) else {
-            println!("skipped on {kind:?}: it is not installed");
             continue;
         };
         let file = server.directory().join("client.sock");

@@ -25,9 +25,8 @@ const NOT_ON_A_LEARNER: &str = "etcdserver: rpc not supported for learner";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_catches_up_is_promoted_and_exits_after_its_removal() {
     for kind in [Kind::Etcd, Kind::Keystead] {
-        match Cluster::prepare_with_spares(kind, 3, 1, &[]).await {
-            Some(mut cluster) => run_learner(&mut cluster).await,
-            None => println!("skipped on {kind:?}: it is not installed"),
+        if let Some(mut cluster) = Cluster::prepare_with_spares(kind, 3, 1, &[]).await {
+            run_learner(&mut cluster).await;
         }
     }
 }

@@ -18,7 +18,7 @@ async fn members_change_once_the_present_ones_have_been_connected_for_some_time(
 /// Adds a member to a new cluster as early as possible.
 async fn add_early(kind: Kind) {
     let Some(mut cluster) = Cluster::prepare(kind, 3, &[]).await else {
-        return println!("skipped on {kind:?}: it is not installed");
+        return;
     };
     let begin = Instant::now();
     for member in 0..3 {

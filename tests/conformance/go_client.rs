@@ -28,7 +28,6 @@ fn the_go_client_works_over_a_unix_socket() {
 /// Runs the Go program, which starts `server` and connects to `endpoint`.
 fn check(server: &Server, endpoint: &str) {
     let Some(program) = oracle("concurrency") else {
-        println!("skipped: Go is not installed");
         return;
     };
     let mut command = Command::new(&program);

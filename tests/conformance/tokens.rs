@@ -126,7 +126,6 @@ async fn token_of(s: &Session, name: &str, password: &str) -> Result<String, Sta
 #[tokio::test]
 async fn signed_tokens_of_etcd_and_keystead_are_interchangeable() {
     if oracle("etcd").is_none() {
-        println!("skipped: etcd is not installed");
         return;
     }
     let directory = tempfile::tempdir().expect("a directory");
@@ -222,7 +221,6 @@ async fn signed_tokens_of_etcd_and_keystead_are_interchangeable() {
 async fn a_token_is_valid_on_every_member() {
     for kind in [Kind::Etcd, Kind::Keystead] {
         let Some(cluster) = Cluster::start(kind, 3, &CHEAP).await else {
-            println!("skipped: etcd is not installed");
             continue;
         };
         let channel = cluster.channel(0);

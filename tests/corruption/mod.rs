@@ -24,12 +24,9 @@ const KEY: &str = "k";
 /// Runs a test on a new cluster of three etcd members, then on one of Keystead.
 async fn on_both_servers(arguments: &[&str], test: impl AsyncFn(&mut Cluster)) {
     for kind in [Kind::Etcd, Kind::Keystead] {
-        match Cluster::start(kind, 3, arguments).await {
-            Some(mut cluster) => {
-                println!("on {kind:?}");
-                test(&mut cluster).await;
-            }
-            None => println!("skipped on {kind:?}: it is not installed"),
+        if let Some(mut cluster) = Cluster::start(kind, 3, arguments).await {
+            println!("on {kind:?}");
+            test(&mut cluster).await;
         }
     }
 }

@@ -96,14 +96,14 @@ pub struct Dns {
 }
 
 impl Dns {
-    /// Starts a server. `search` is the search domain of its resolv.conf. Returns `None` and prints the reason if this
+    /// Starts a server. `search` is the search domain of its resolv.conf. Returns `None` and reports a skip if this
     /// process may not listen on port 53 or mount files.
     pub fn start(zone: Zone, search: &str) -> Option<Dns> {
         let address = SocketAddr::from((unused_loopback_address(), PORT));
         let socket = match UdpSocket::bind(address) {
             Ok(socket) => socket,
             Err(error) => {
-                println!("skipped: cannot listen on {address}: {error}");
+                keystead_tests::skip(&format!("cannot listen on {address}: {error}"));
                 return None;
             }
         };
@@ -114,7 +114,7 @@ impl Dns {
         let content = format!("nameserver {}\nsearch {search}\n", address.ip());
         fs::write(&resolv_conf, content).expect("it can be written");
         if !can_replace_resolv_conf(resolv_conf.path()) {
-            println!("skipped: cannot mount a file over /etc/resolv.conf");
+            keystead_tests::skip("cannot mount a file over /etc/resolv.conf");
             return None;
         }
         let stop = Arc::new(AtomicBool::new(false));

@@ -102,7 +102,6 @@ async fn members_with_the_same_records_form_the_same_cluster() {
         for kind in PROGRAMS {
             let members = (0..3).map(|member| site.member(kind, member, &dns, flags));
             let Some(mut members) = members.collect::<Option<Vec<_>>>() else {
-                println!("skipped on {kind:?}: etcd is not installed");
                 continue;
             };
             members.iter_mut().for_each(Server::launch);
@@ -154,7 +153,6 @@ async fn records_with_tls_are_used_before_records_without() {
     for kind in PROGRAMS {
         let flags = ["--discovery-srv", "cluster.test"];
         let Some(mut member) = site.member(kind, 0, &dns, &flags) else {
-            println!("skipped on {kind:?}: etcd is not installed");
             continue;
         };
         member.launch();

@@ -41,14 +41,12 @@ async fn members_find_each_other_through_another_cluster() {
     let mut lists = Vec::new();
     for registry in PROGRAMS {
         let Some(registry) = Server::start(registry, &[], &[]).await else {
-            println!("no registry on {registry:?}: etcd is not installed");
             continue;
         };
         for kind in PROGRAMS {
             write(&registry, &[("t/_config/size", "3")]).await;
             let members = (0..3).map(|it| member(kind, &format!("m{it}"), peers[it], &registry));
             let Some(mut members) = members.collect::<Option<Vec<_>>>() else {
-                println!("no members on {kind:?}: etcd is not installed");
                 continue;
             };
             members.iter_mut().for_each(Server::launch);

@@ -33,12 +33,9 @@ const TIMING: [&str; 4] = ["--heartbeat-interval", "50", "--election-timeout", "
 /// Runs a test on a new cluster of three members of each program, one after the other.
 async fn on_each(test: impl AsyncFn(&mut Cluster)) {
     for kind in PROGRAMS {
-        match Cluster::start(kind, 3, &TIMING).await {
-            Some(mut cluster) => {
-                println!("on {kind:?}");
-                test(&mut cluster).await;
-            }
-            None => println!("skipped on {kind:?}: it is not installed"),
+        if let Some(mut cluster) = Cluster::start(kind, 3, &TIMING).await {
+            println!("on {kind:?}");
+            test(&mut cluster).await;
         }
     }
 }

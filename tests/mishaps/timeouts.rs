@@ -24,7 +24,7 @@ async fn a_write_lost_with_a_connection_between_members_times_out_with_that_reas
 
 async fn lose_a_write(kind: Kind) {
     let Some(cluster) = Cluster::start(kind, 3, &TIMING).await else {
-        return println!("skipped on {kind:?}: it is not installed");
+        return;
     };
     let mut errors = Vec::new();
     while errors.len() < TRIES {

@@ -24,7 +24,7 @@ impl LossyDirectory {
         let mounted = match disk.mount(at.path()) {
             Ok(mounted) => mounted,
             Err(error) => {
-                println!("skipped: FUSE file systems can't be mounted here: {error}");
+                keystead_tests::skip(&format!("FUSE file systems can't be mounted here: {error}"));
                 return None;
             }
         };

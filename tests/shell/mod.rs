@@ -11,9 +11,10 @@ use tokio::process::Command;
 
 /// Runs a test on a new server of each kind.
 async fn on_each(test: impl AsyncFn(&Server)) {
-    let run = async |kind| match Server::start(kind, &[], &[]).await {
-        Some(server) => test(&server).await,
-        None => println!("skipped on {kind:?}: it is not installed"),
+    let run = async |kind| {
+        if let Some(server) = Server::start(kind, &[], &[]).await {
+            test(&server).await;
+        }
     };
     futures::future::join_all([Kind::Keystead, Kind::Etcd].map(run)).await;
 }

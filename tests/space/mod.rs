@@ -2,7 +2,6 @@
 //! a kill -9. An operator frees space as with etcd: delete, compact, defragment, `etcdctl alarm disarm`.
 
 use std::fs::File;
-use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -79,9 +78,8 @@ fn succeeds(command: &mut Command) -> bool {
     command.output().is_ok_and(|output| output.status.success())
 }
 
-/// Reports on the process's standard error why a test does nothing, because the output of a passed test is hidden.
 fn skipped(why: &str) -> Option<SmallDisk> {
-    writeln!(std::io::stderr(), "skipped: {why}").expect("the standard error is open");
+    keystead_tests::skip(why);
     None
 }
 

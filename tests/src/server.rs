@@ -6,11 +6,12 @@ use std::fs::File;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
+use keystead_harness::{build_oracle, oracle};
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
 use rustix::io::retry_on_intr;
@@ -20,8 +21,6 @@ use tonic::transport::{Channel, Endpoint};
 
 /// How long a server may take to start or to stop.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The exit code of tests/oracle/build when Go is missing and it cannot build.
-const SKIPPED: i32 = 77;
 
 /// The program that a [`Server`] runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -494,41 +493,20 @@ pub fn free_address() -> SocketAddr {
     }
 }
 
-/// The program's path. `None` if `kind` is etcd and etcd is not installed.
 /// Builds the program if it is missing. A test may meanwhile wait for other servers on the same thread.
 pub(crate) async fn build(kind: Kind) {
-    let built = tokio::task::spawn_blocking(move || program(kind)).await;
-    built.expect("the program is built");
+    if kind == Kind::Etcd {
+        let built = tokio::task::spawn_blocking(build_oracle).await;
+        built.expect("the program is built");
+    }
 }
 
+/// The program's path. `None` if `kind` is etcd and etcd is not installed; the test is then reported as skipped.
 fn program(kind: Kind) -> Option<PathBuf> {
     match kind {
         Kind::Etcd => oracle("etcd"),
         Kind::Keystead => Some(keystead()),
     }
-}
-
-/// The path of a program that tests/oracle/build builds. The first call of a process runs that script. `None` if it
-/// cannot build.
-pub fn oracle(name: &str) -> Option<PathBuf> {
-    static BUILT: OnceLock<Option<PathBuf>> = OnceLock::new();
-    let program = BUILT.get_or_init(build_oracle).as_ref()?.join(name);
-    program.exists().then_some(program)
-}
-
-fn build_oracle() -> Option<PathBuf> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle/build");
-    let output = Command::new(script)
-        .stderr(Stdio::inherit())
-        .output()
-        .expect("tests/oracle/build can be run");
-    if output.status.code() == Some(SKIPPED) {
-        return None;
-    }
-    assert!(output.status.success(), "tests/oracle/build failed");
-    Some(PathBuf::from(
-        String::from_utf8_lossy(&output.stdout).trim(),
-    ))
 }
 
 /// The tested binary.

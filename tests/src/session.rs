@@ -125,7 +125,7 @@ pub(crate) async fn within<T>(what: &str, step: impl Future<Output = T>) -> T {
         .unwrap_or_else(|_| panic!("no answer within {STEP_LIMIT:?}: {what}"))
 }
 
-/// Runs a script on a new etcd and on a new Keystead and compares the transcripts. Prints that it was skipped if etcd
+/// Runs a script on a new etcd and on a new Keystead and compares the transcripts. Skips the test if etcd
 /// is not installed.
 ///
 /// # Panics
@@ -140,7 +140,6 @@ pub async fn on_both(script: impl AsyncFn(&mut Session)) {
 /// As [`on_both`].
 pub async fn on_both_with(arguments: &[&str], script: impl AsyncFn(&mut Session)) {
     let Some(etcd) = Server::start(Kind::Etcd, arguments, &[]).await else {
-        println!("skipped: etcd is not installed");
         return;
     };
     let keystead = Server::start(Kind::Keystead, arguments, &[]).await;

@@ -3,6 +3,8 @@
 import asyncio
 import inspect
 import itertools
+import os
+from pathlib import Path
 
 import pytest
 from faces import Asyncio, Sync
@@ -25,6 +27,9 @@ def pytest_pyfunc_call(pyfuncitem):
 
 
 def pytest_runtest_logreport(report):
+    if report.skipped and not hasattr(report, "wasxfail") and "KEYSTEAD_SKIPS" in os.environ:
+        with Path(os.environ["KEYSTEAD_SKIPS"]).open("a") as skips:
+            skips.write(f"{report.nodeid}: {report.longrepr[2].removeprefix('Skipped: ')}\n")
     if report.when == "call" and not report.skipped:
         name = report.nodeid.rpartition("::")[2].partition("[")[0]
         ran[name] = ran.get(name, True) and report.passed

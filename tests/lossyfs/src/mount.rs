@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn a_mounted_disk_loses_unsynced_data() {
         if !std::path::Path::new("/dev/fuse").exists() {
-            eprintln!("skipped: this machine has no /dev/fuse");
+            keystead_harness::skip("this machine has no /dev/fuse");
             return;
         }
         let at = std::env::temp_dir().join(format!("lossyfs-{}", std::process::id()));

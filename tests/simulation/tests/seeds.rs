@@ -33,7 +33,7 @@ fn a_few_seeds_keep_the_rules() {
 #[test]
 fn many_seeds_keep_the_rules_and_reach_every_situation() {
     if std::env::var_os("KEYSTEAD_TEST_LONG").is_none() {
-        return println!("skipped: only the long run tries new seeds");
+        return keystead_harness::skip("only the long run tries new seeds");
     }
     assert!(simulate(&["--fixed", "50", "--fresh", "1000"]).success());
 }

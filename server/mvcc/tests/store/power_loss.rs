@@ -17,7 +17,7 @@ fn mounted<T>(disk: &LossyFs, at: &TempDir, then: impl FnOnce() -> T) -> Option<
     let mounted = match disk.mount(at.path()) {
         Ok(mounted) => mounted,
         Err(error) => {
-            println!("skipped: this machine mounts no FUSE file system: {error}");
+            keystead_harness::skip(&format!("this machine mounts no FUSE file system: {error}"));
             return None;
         }
     };

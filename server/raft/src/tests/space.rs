@@ -34,7 +34,7 @@ impl SmallDisk {
             .arg(dir.path())
             .status();
         if !mounted.is_ok_and(|status| status.success()) {
-            eprintln!("skipped: no right to mount a tmpfs");
+            keystead_harness::skip("no right to mount a tmpfs");
             return None;
         }
         Some(Self(dir))

@@ -1,0 +1,38 @@
+//! Finds the programs that tests/oracle/build builds.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+
+use crate::skip::skip;
+
+/// The exit code of tests/oracle/build when Go is missing and it cannot build.
+const SKIPPED: i32 = 77;
+
+/// Returns the path of a program of the oracle. If it is missing, this reports the running test as skipped.
+pub fn oracle(name: &str) -> Option<PathBuf> {
+    let program = build_oracle().map(|directory| directory.join(name));
+    let program = program.filter(|program| program.exists());
+    if program.is_none() {
+        skip(&format!("the oracle's {name} cannot be built without Go"));
+    }
+    program
+}
+
+/// Runs tests/oracle/build once in a process, and returns the directory of the programs. `None` if it cannot build.
+pub fn build_oracle() -> Option<&'static Path> {
+    static BUILT: OnceLock<Option<PathBuf>> = OnceLock::new();
+    let build = || {
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracle/build");
+        let output = Command::new(script)
+            .stderr(Stdio::inherit())
+            .output()
+            .expect("tests/oracle/build can be run");
+        if output.status.code() == Some(SKIPPED) {
+            return None;
+        }
+        assert!(output.status.success(), "tests/oracle/build failed");
+        Some(String::from_utf8_lossy(&output.stdout).trim().into())
+    };
+    BUILT.get_or_init(build).as_deref()
+}
