@@ -4,7 +4,7 @@
 //! Lookups return boxed futures, so that the resolver is compiled here and not again in every crate
 //! that awaits them.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use futures::future::{BoxFuture, FutureExt as _};
 use hickory_resolver::TokioResolver;
@@ -109,6 +109,27 @@ impl Dns {
         let first = addresses().find(|it| it.is_ipv4()).or(addresses().next());
         let ip = first.ok_or_else(|| format!("lookup {host}{}: {NO_SUCH_HOST}", self.server))?;
         Ok(SocketAddr::new(ip, port))
+    }
+
+    /// Returns all names of an address, from the hosts file or else from DNS. Each ends with a dot.
+    ///
+    /// # Errors
+    /// The address has no name, or the lookup failed.
+    pub fn names(&self, address: IpAddr) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        self.look_up_names(address).boxed()
+    }
+
+    async fn look_up_names(&self, address: IpAddr) -> Result<Vec<String>, String> {
+        let answer = self.resolver.reverse_lookup(address).await;
+        let answer = answer.map_err(|error| self.failed(&address.to_string(), &error))?;
+        let names = answer
+            .answers()
+            .iter()
+            .filter_map(|record| match &record.data {
+                RData::PTR(name) => Some(name.0.to_ascii()),
+                _ => None,
+            });
+        Ok(names.collect())
     }
 
     fn failed(&self, name: &str, error: &NetError) -> String {

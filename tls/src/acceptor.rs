@@ -6,23 +6,32 @@ use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
-use crate::certificate::Certificate;
-use crate::client_verifier::ClientVerifier;
-use crate::files;
-use crate::peer_address;
 use crate::reload::Reload;
+use crate::revocation::{self, Revoked};
+use crate::roots::{self, Roots};
 use crate::settings::{Settings, unusable};
+use crate::verifier::Verifier;
+use crate::x509::Certificate;
+use crate::{files, peer_address};
 
 /// An encrypted connection that a client opened.
 pub type ServerStream<S> = tokio_rustls::server::TlsStream<S>;
 
 /// Performs handshakes with the current certificates.
 pub struct Acceptor {
-    config: Reload<ServerConfig>,
-    checks_address: bool,
+    settings: Settings,
+    provider: Arc<CryptoProvider>,
+    alpn: Vec<Vec<u8>>,
+    // Each is read by itself, so that an unusable file does not hold back changes of the others.
+    identity: Reload<SingleCertAndKey>,
+    /// None if clients need no certificate.
+    roots: Option<Reload<Roots>>,
+    revoked: Option<Reload<Revoked>>,
 }
 
 /// The identity of a client.
@@ -46,16 +55,24 @@ impl Acceptor {
     /// # Errors
     /// A file cannot be read or used, or the key does not belong to the certificate.
     pub fn new(settings: Settings, protocols: &[&str]) -> io::Result<Self> {
-        let checks_address = settings.checks_address;
-        let protocols: Vec<_> = protocols
-            .iter()
-            .map(|name| name.as_bytes().to_vec())
-            .collect();
-        let config = Reload::new(settings.files(), move || read(&settings, &protocols))?;
-        Ok(Self {
-            config,
-            checks_address,
-        })
+        let verifies = settings.verifies_clients();
+        let list = settings.revocation_list.clone().filter(|_| verifies);
+        let acceptor = Self {
+            provider: settings.protocols.provider(),
+            alpn: protocols
+                .iter()
+                .map(|name| name.as_bytes().to_vec())
+                .collect(),
+            roots: verifies
+                .then(|| roots::follow(settings.trusted_ca.clone()))
+                .transpose()?,
+            revoked: list.map(revocation::follow).transpose()?,
+            identity: files::key_pair(settings.identity.clone())?,
+            settings,
+        };
+        // Refuse unusable protocols now, not at the first handshake.
+        acceptor.configure()?;
+        Ok(acceptor)
     }
 
     /// Performs the handshake with a client. `address` is None for a Unix socket.
@@ -67,17 +84,18 @@ impl Acceptor {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let config = self.config.get();
-        let stream = TlsAcceptor::from(config.clone()).accept(socket).await?;
+        let (config, verifier) = self.configure()?;
+        let stream = TlsAcceptor::from(config.clone()).accept(socket).await;
+        let stream = stream.map_err(|error| verifier.explain(error))?;
         let (socket, connection) = stream.into_inner();
         let certificates = connection.peer_certificates();
         let mut client = ClientIdentity::default();
         if let Some(certificate) = certificates.and_then(<[_]>::first) {
-            if let Some(address) = address.filter(|_| self.checks_address) {
-                peer_address::check(certificate, address.to_canonical()).await?;
+            let certificate = Certificate::parse(certificate).map_err(unusable)?;
+            if let Some(address) = address.filter(|_| self.settings.checks_address) {
+                peer_address::check(&certificate, address.to_canonical()).await?;
             }
-            let parsed = Certificate::parse(certificate).map_err(unusable)?;
-            client.common_name = Some(parsed.common_name().into());
+            client.common_name = Some(certificate.subject.common_name.into());
         }
         let session = Session {
             config,
@@ -85,6 +103,29 @@ impl Acceptor {
             client,
         };
         Ok((socket, session))
+    }
+
+    /// Prepares one handshake with the current files.
+    fn configure(&self) -> io::Result<(Arc<ServerConfig>, Arc<Verifier>)> {
+        let verifier = Verifier::new(
+            self.roots.as_ref().map(Reload::get),
+            self.revoked.as_ref().map(Reload::get),
+            self.settings.allowed.clone(),
+            self.provider.signature_verification_algorithms,
+        );
+        let builder = ServerConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.settings.protocols.versions())
+            .map_err(unusable)?;
+        let builder = match self.roots {
+            Some(_) => builder.with_client_cert_verifier(verifier.clone()),
+            None => builder.with_no_client_auth(),
+        };
+        let mut config = builder.with_cert_resolver(self.identity.get());
+        config.alpn_protocols.clone_from(&self.alpn);
+        // A resumed session would skip the check against a newer revocation list.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok((Arc::new(config), verifier))
     }
 }
 
@@ -100,25 +141,4 @@ impl Session {
             .accept_with(socket, restore)
             .await
     }
-}
-
-fn read(settings: &Settings, protocols: &[Vec<u8>]) -> io::Result<ServerConfig> {
-    let provider = settings.protocols.provider();
-    let builder = ServerConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(&settings.protocols.versions())
-        .map_err(unusable)?;
-    // As in etcd, clients must have a certificate if there is a file of authorities.
-    let builder = if settings.requires_certificate || settings.trusted_ca.is_some() {
-        let verifier = ClientVerifier::new(settings, provider.clone())?;
-        builder.with_client_cert_verifier(Arc::new(verifier))
-    } else {
-        builder.with_no_client_auth()
-    };
-    let identity = files::key_pair(&settings.identity, &provider)?;
-    let mut config = builder.with_cert_resolver(Arc::new(identity));
-    config.alpn_protocols = protocols.to_vec();
-    // A resumed session would skip the check against a newer revocation list.
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    Ok(config)
 }

@@ -8,19 +8,17 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::Resumption;
-use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{ClientConfig, Error, InvalidMessage};
 
+use crate::client_stream::ClientStream;
 use crate::files;
 use crate::protocol::Protocols;
 use crate::reload::Reload;
-use crate::roots::Roots;
-use crate::server_verifier::{AcceptAny, ServerVerifier};
+use crate::roots::{self, Roots};
 use crate::settings::{Allowed, KeyPair, Settings, unusable};
-
-/// An encrypted connection that this process opened.
-pub type ClientStream<S> = tokio_rustls::client::TlsStream<S>;
+use crate::verifier::Verifier;
 
 /// The settings for outgoing connections.
 #[derive(Clone, Debug)]
@@ -44,7 +42,7 @@ pub struct ConnectorSettings {
 pub enum Trust {
     /// Servers with a certificate from one of the system's authorities.
     System,
-    /// Servers whose certificate is in this PEM file or was issued by one in it; see [`Roots`].
+    /// Servers whose certificate is in this PEM file or was issued by an authority in it.
     File(PathBuf),
     /// All servers. Certificates are not verified.
     AnyServer,
@@ -69,9 +67,13 @@ impl From<Settings> for ConnectorSettings {
 }
 
 /// Performs handshakes with the current certificates.
-pub struct Connector {
-    config: Arc<Reload<ClientConfig>>,
-    server_name: Option<String>,
+pub struct Connector(Arc<Shared>);
+
+struct Shared {
+    settings: ConnectorSettings,
+    identity: Option<Reload<SingleCertAndKey>>,
+    /// None if all servers are trusted.
+    roots: Option<Reload<Roots>>,
 }
 
 impl Connector {
@@ -81,19 +83,18 @@ impl Connector {
     /// A file cannot be read or used, or the key does not belong to the certificate.
     pub fn new(settings: impl Into<ConnectorSettings>) -> io::Result<Self> {
         let settings = settings.into();
-        let server_name = settings.server_name.clone();
-        let pair = settings.identity.iter();
-        let mut files: Vec<_> = pair
-            .flat_map(|pair| [pair.certificate.clone(), pair.key.clone()])
-            .collect();
-        if let Trust::File(path) = &settings.trust {
-            files.push(path.clone());
-        }
-        let config = Reload::new(files, move || read(&settings))?;
-        Ok(Self {
-            config: Arc::new(config),
-            server_name,
-        })
+        let shared = Shared {
+            roots: match &settings.trust {
+                Trust::System => Some(roots::follow(None)?),
+                Trust::File(path) => Some(roots::follow(Some(path.clone()))?),
+                Trust::AnyServer => None,
+            },
+            identity: settings.identity.clone().map(files::key_pair).transpose()?,
+            settings,
+        };
+        // Refuse unusable protocols now, not at the first handshake.
+        shared.configure()?;
+        Ok(Self(Arc::new(shared)))
     }
 
     /// Performs the handshake with the server at `host`.
@@ -105,12 +106,15 @@ impl Connector {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let host = self.server_name.as_deref().unwrap_or(host);
+        let host = self.0.settings.server_name.as_deref().unwrap_or(host);
         let host = host.trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host).map_err(io::Error::other)?;
-        let config = self.config.clone();
-        let config = spawn_blocking(move || config.get()).await?;
-        TlsConnector::from(config).connect(name, socket).await
+        let shared = self.0.clone();
+        let (config, verifier) = spawn_blocking(move || shared.configure()).await??;
+        let stream = TlsConnector::from(config).connect(name, socket).await;
+        stream
+            .map(ClientStream)
+            .map_err(|error| verifier.explain(error))
     }
 }
 
@@ -123,36 +127,31 @@ pub fn is_plain_text(error: &io::Error) -> bool {
     )
 }
 
-fn read(settings: &ConnectorSettings) -> io::Result<ClientConfig> {
-    let provider = settings.protocols.provider();
-    let roots = match &settings.trust {
-        Trust::System => Some(Roots::of_system()),
-        Trust::File(path) => Some(Roots::read(path)?),
-        Trust::AnyServer => None,
-    };
-    let verifier: Arc<dyn ServerCertVerifier> = match roots {
-        Some(roots) => Arc::new(ServerVerifier::new(
+impl Shared {
+    /// Prepares one handshake with the current files.
+    fn configure(&self) -> io::Result<(Arc<ClientConfig>, Arc<Verifier>)> {
+        let settings = &self.settings;
+        let provider = settings.protocols.provider();
+        let roots = self.roots.as_ref().map(Reload::get);
+        let verifier = Verifier::new(
             roots,
+            None,
             settings.allowed.clone(),
-            provider.clone(),
-        )?),
-        None => Arc::new(AcceptAny(provider.clone())),
-    };
-    let builder = ClientConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(&settings.protocols.versions())
-        .map_err(unusable)?
-        .dangerous()
-        .with_custom_certificate_verifier(verifier);
-    let mut config = match &settings.identity {
-        None => builder.with_no_client_auth(),
-        Some(pair) => {
-            let identity = files::key_pair(pair, &provider)?;
-            builder.with_client_cert_resolver(Arc::new(identity))
-        }
-    };
-    let alpn = settings.alpn.iter().map(|name| name.as_bytes().to_vec());
-    config.alpn_protocols = alpn.collect();
-    // A resumed session would skip the check of a certificate that has changed.
-    config.resumption = Resumption::disabled();
-    Ok(config)
+            provider.signature_verification_algorithms,
+        );
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&settings.protocols.versions())
+            .map_err(unusable)?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier.clone());
+        let mut config = match &self.identity {
+            None => builder.with_no_client_auth(),
+            Some(identity) => builder.with_client_cert_resolver(identity.get()),
+        };
+        let alpn = settings.alpn.iter().map(|name| name.as_bytes().to_vec());
+        config.alpn_protocols = alpn.collect();
+        // A resumed session would skip the check of a certificate that has changed.
+        config.resumption = Resumption::disabled();
+        Ok((Arc::new(config), verifier))
+    }
 }

@@ -1,67 +1,64 @@
-//! Reads PEM and DER files. Every error names the file.
+//! Reads certificates and keys from PEM files. Every error names the file.
 
 use std::fmt::Display;
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
-use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
-use tokio_rustls::rustls::pki_types::{
-    CertificateDer, CertificateRevocationListDer, PrivateKeyDer,
-};
-use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{Error, InconsistentKeys};
+use tokio_rustls::rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use tokio_rustls::rustls::pki_types::PrivateKeyDer;
+use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 
+use crate::pem;
+use crate::reload::Reload;
 use crate::settings::KeyPair;
+use crate::x509::Certificate;
 
-/// Returns the certificates in a PEM file. A file without any is an error.
-pub(crate) fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let pem = contents(path)?;
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    let all = named(path, all)?;
-    if all.is_empty() {
-        return named(path, Err("the file contains no certificate"));
+/// Returns the certificates in the blocks with one of these labels. A file without any is an error.
+pub(crate) fn certificates(path: &Path, labels: &[&str]) -> io::Result<Vec<Vec<u8>>> {
+    let mut blocks = pem::blocks(&contents(path)?);
+    blocks.retain(|block| labels.contains(&block.label.as_str()));
+    if blocks.is_empty() {
+        let none = "the file contains no certificate: no line is -----BEGIN CERTIFICATE-----";
+        return named(path, Err(none));
     }
-    Ok(all)
-}
-
-/// Returns the first private key in a PEM file.
-pub(crate) fn private_key(path: &Path) -> io::Result<PrivateKeyDer<'static>> {
-    let key = PrivateKeyDer::from_pem_slice(&contents(path)?);
-    let key = key.map_err(|error| match error {
-        pem::Error::NoItemsFound => {
-            "the file contains no private key without a password".to_owned()
-        }
-        error => error.to_string(),
-    });
-    named(path, key)
+    named(path, blocks.iter().map(pem::Block::decode).collect())
 }
 
 /// Reads a certificate and its key, and checks that they belong together.
-pub(crate) fn key_pair(pair: &KeyPair, provider: &CryptoProvider) -> io::Result<SingleCertAndKey> {
-    let chain = certificates(&pair.certificate)?;
-    let key = private_key(&pair.key)?;
-    let key = named(&pair.key, provider.key_provider.load_private_key(key))?;
-    let certified = CertifiedKey::new(chain, key);
-    // Other errors concern certificates that Go accepts; see `lenient.rs`.
-    if let Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) = certified.keys_match() {
-        let mismatch = "tls: private key does not match public key";
-        return named(&pair.certificate, Err(mismatch));
-    }
-    Ok(certified.into())
+pub(crate) fn key_pair(pair: KeyPair) -> io::Result<Reload<SingleCertAndKey>> {
+    let files = vec![pair.certificate.clone(), pair.key.clone()];
+    Reload::new(files, move || {
+        let chain = certificates(&pair.certificate, &["CERTIFICATE"])?;
+        let own = named(&pair.certificate, Certificate::parse(&chain[0]))?;
+        named(&pair.certificate, own.check_key())?;
+        let key = named(&pair.key, private_key(&contents(&pair.key)?))?;
+        if key.public_key().is_none_or(|public| *public != own.key.der) {
+            let mismatch = "tls: private key does not match public key";
+            return named(&pair.certificate, Err(mismatch));
+        }
+        let chain = chain.into_iter().map(Into::into).collect();
+        Ok(CertifiedKey::new(chain, key).into())
+    })
 }
 
-/// Reads a revocation list. etcd accepts only DER; this also accepts PEM.
-pub(crate) fn revocation_list(path: &Path) -> io::Result<CertificateRevocationListDer<'static>> {
-    let contents = contents(path)?;
-    match CertificateRevocationListDer::from_pem_slice(&contents) {
-        Ok(list) => Ok(list),
-        Err(_) => Ok(contents.into()),
+/// Returns the first private key. As in Go, its content decides the format, not its label.
+fn private_key(file: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
+    let blocks = pem::blocks(file);
+    let block = blocks
+        .iter()
+        .find(|block| block.label.ends_with("PRIVATE KEY"));
+    let block = block.ok_or("the file contains no private key in PEM")?;
+    if block.is_encrypted {
+        return Err("the private key is encrypted; remove its password with `openssl pkey`".into());
     }
+    let der = PrivateKeyDer::try_from(block.decode()?).ok();
+    let key = der.and_then(|der| any_supported_type(&der).ok());
+    Ok(key.ok_or("the private key is damaged, or is not RSA with two primes and 2048 to 8192 bits, Ed25519, P-256, P-384 or P-521")?)
 }
 
-fn contents(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn contents(path: &Path) -> io::Result<Vec<u8>> {
     fs::read(path)
         .map_err(|error| io::Error::new(error.kind(), format!("open {}: {error}", path.display())))
 }

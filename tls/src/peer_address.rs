@@ -4,24 +4,25 @@
 use std::io;
 use std::net::IpAddr;
 
+use keystead_dns::Dns;
 use tokio::net::lookup_host;
 use tokio::task::spawn_blocking;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 
-use crate::certificate::{Certificate, is_for_host};
 use crate::settings::unusable;
+use crate::x509::Certificate;
 
 /// Accepts a certificate that contains `address` or a host name with this address, and one without
 /// any names and addresses.
 ///
 /// # Errors
 /// The certificate is for other hosts.
-pub(crate) async fn check(der: &CertificateDer<'_>, address: IpAddr) -> io::Result<()> {
-    let (names, addresses) = Certificate::parse(der).map_err(unusable)?.subject_names();
+pub(crate) async fn check(certificate: &Certificate, address: IpAddr) -> io::Result<()> {
+    let names: Vec<_> = certificate.dns_names().collect();
+    let addresses: Vec<_> = certificate.addresses().collect();
     if names.is_empty() && addresses.is_empty() {
         return Ok(());
     }
-    if is_for_host(der, &ServerName::from(address)).is_ok() || leads_here(&names, address).await {
+    if addresses.contains(&address) || !names.is_empty() && leads_here(&names, address).await {
         return Ok(());
     }
     Err(unusable(format!(
@@ -31,21 +32,31 @@ pub(crate) async fn check(der: &CertificateDer<'_>, address: IpAddr) -> io::Resu
 
 /// Whether one of the names resolves to the address, or the address to one of the names. Only the
 /// second way works for a pattern such as `*.example.com`.
-async fn leads_here(names: &[String], address: IpAddr) -> bool {
+async fn leads_here(names: &[&str], address: IpAddr) -> bool {
     for name in names.iter().filter(|name| !name.starts_with("*.")) {
-        if let Ok(mut found) = lookup_host((name.as_str(), 0)).await
+        if let Ok(mut found) = lookup_host((*name, 0)).await
             && found.any(|found| found.ip().to_canonical() == address)
         {
             return true;
         }
     }
-    let found = spawn_blocking(move || dns_lookup::lookup_addr(&address)).await;
-    let Ok(Ok(found)) = found else {
+    let is_named = |found: &str| {
+        let found = found.trim_end_matches('.');
+        names.iter().any(|name| match name.starts_with("*.") {
+            true => found.ends_with(&name[1..]),
+            false => found == *name,
+        })
+    };
+    // The system's resolver knows more sources than the hosts file and DNS, but returns only one name.
+    let first = spawn_blocking(move || dns_lookup::lookup_addr(&address)).await;
+    if matches!(first, Ok(Ok(found)) if is_named(&found)) {
+        return true;
+    }
+    let Ok(dns) = Dns::new(&[]) else {
         return false;
     };
-    let found = found.trim_end_matches('.');
-    names.iter().any(|name| match name.strip_prefix('*') {
-        Some(domain) => found.ends_with(domain),
-        None => found == name,
-    })
+    // This resolver calls every loopback address localhost.
+    let all = dns.names(address).await.unwrap_or_default();
+    all.iter()
+        .any(|found| found != "localhost." && is_named(found))
 }

@@ -18,6 +18,9 @@ pub(crate) struct Reload<T> {
 
 struct Last<T> {
     seen: Vec<Option<Identity>>,
+    /// Whether `value` is from the files that were seen. If not, every access tries again: the cause, such as too many
+    /// open files, may pass without a change of the files.
+    is_current: bool,
     value: Arc<T>,
 }
 
@@ -46,7 +49,11 @@ impl<T> Reload<T> {
         Ok(Self {
             files,
             read: Box::new(read),
-            last: Mutex::new(Last { seen, value }),
+            last: Mutex::new(Last {
+                seen,
+                is_current: true,
+                value,
+            }),
         })
     }
 
@@ -54,12 +61,15 @@ impl<T> Reload<T> {
     pub(crate) fn get(&self) -> Arc<T> {
         let seen = identities(&self.files);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.seen != seen {
-            match (self.read)() {
+        if last.seen != seen || !last.is_current {
+            let read = (self.read)();
+            last.is_current = read.is_ok();
+            match read {
                 Ok(value) => {
                     tracing::info!("loaded changed certificate files");
                     last.value = Arc::new(value);
                 }
+                Err(_) if last.seen == seen => {}
                 Err(error) => tracing::warn!(
                     %error,
                     "could not use changed certificate files; keeping the previous certificates"

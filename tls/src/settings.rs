@@ -3,10 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-
-use crate::certificate::{self, Certificate};
 use crate::protocol::Protocols;
+use crate::roots;
+use crate::x509::Certificate;
 
 /// The PEM files of a certificate and its private key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,29 +71,49 @@ impl Settings {
         }
     }
 
-    /// Returns all files that the settings name.
-    pub(crate) fn files(&self) -> Vec<PathBuf> {
-        let pairs = std::iter::once(&self.identity).chain(&self.dialling_identity);
-        pairs
-            .flat_map(|pair| [&pair.certificate, &pair.key])
-            .chain(&self.trusted_ca)
-            .chain(&self.revocation_list)
-            .cloned()
-            .collect()
+    /// Whether a port with these settings admits certificates that a port with the settings `other` admits.
+    ///
+    /// # Errors
+    /// A file of trusted certificates cannot be read.
+    pub fn admits_clients_of(&self, other: &Self) -> io::Result<bool> {
+        if !self.verifies_clients() {
+            return Ok(true);
+        }
+        let names_overlap = match (&self.allowed, &other.allowed) {
+            (Allowed::All, _) => true,
+            (Allowed::CommonNames(own), Allowed::CommonNames(others))
+            | (Allowed::Hosts(own), Allowed::Hosts(others)) => {
+                own.iter().any(|name| others.contains(name))
+            }
+            _ => false,
+        };
+        if !other.verifies_clients() || !names_overlap {
+            return Ok(false);
+        }
+        let own = roots::read(self.trusted_ca.as_deref())?;
+        let others = roots::read(other.trusted_ca.as_deref())?;
+        let covers = |root: &Certificate, other: &Certificate| {
+            root.key.der == other.key.der || other.check_signature(root).is_ok()
+        };
+        Ok(own
+            .iter()
+            .any(|root| others.iter().any(|other| covers(root, other))))
+    }
+
+    /// Whether clients must have a certificate. As in etcd, they also must if there is a file of authorities.
+    pub fn verifies_clients(&self) -> bool {
+        self.requires_certificate || self.trusted_ca.is_some()
     }
 }
 
 impl Allowed {
-    pub(crate) fn permits(&self, der: &CertificateDer<'_>) -> bool {
+    pub(crate) fn permits(&self, certificate: &Certificate) -> bool {
         match self {
             Self::All => true,
-            Self::CommonNames(names) => Certificate::parse(der).is_ok_and(|certificate| {
-                names.iter().any(|name| name == certificate.common_name())
-            }),
-            Self::Hosts(hosts) => hosts.iter().any(|host| {
-                ServerName::try_from(host.as_str())
-                    .is_ok_and(|host| certificate::is_for_host(der, &host).is_ok())
-            }),
+            Self::CommonNames(names) => names.contains(&certificate.subject.common_name),
+            Self::Hosts(hosts) => hosts
+                .iter()
+                .any(|host| certificate.check_host(host).is_ok()),
         }
     }
 }
