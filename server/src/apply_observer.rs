@@ -7,10 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_raft::{Observer, ResponseFuture, wal::EntryId};
-use keystead_state::{AlarmChange, Applied, Reader};
+use keystead_state::{AlarmChange, Applied, AuthChange, Reader};
 use tokio::sync::watch;
 
-use crate::auth::Tokens;
+use crate::auth::{PeerPort, Tokens};
 use crate::header::Headers;
 use crate::leader_request;
 use crate::lease::Lessor;
@@ -22,6 +22,7 @@ pub(crate) struct ApplyObserver {
     pub(crate) headers: Arc<Headers>,
     pub(crate) lessor: Arc<Lessor>,
     pub(crate) tokens: Arc<Tokens>,
+    pub(crate) peer_port: PeerPort,
     pub(crate) changes: ChangeQueue,
     pub(crate) publisher: Publisher,
     pub(crate) removed: watch::Sender<bool>,
@@ -32,6 +33,9 @@ impl Observer for ApplyObserver {
         self.lessor.applied(&applied.lease_changes);
         for change in &applied.auth_changes {
             self.tokens.follow(change);
+            if matches!(change, AuthChange::Enabled) {
+                self.peer_port.authentication_is_on();
+            }
         }
         let sealed = &applied.sealed;
         self.publisher.publish(&sealed.rows, sealed.payload_bytes);
@@ -41,6 +45,9 @@ impl Observer for ApplyObserver {
     fn restored(&self, reader: &Reader) {
         self.lessor.replace(reader.leases());
         self.tokens.forget();
+        if reader.auth_enabled() {
+            self.peer_port.authentication_is_on();
+        }
         self.publisher.report_gap();
     }
 

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::apply_observer::ApplyObserver;
-use crate::auth::{Passwords, Tokens};
+use crate::auth::{Passwords, PeerPort, Tokens};
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::header::Headers;
 use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations};
@@ -160,6 +160,7 @@ impl Node {
         let tokens = Arc::new(Tokens::new(&config.tokens));
         let observer = Arc::new(ApplyObserver {
             tokens: tokens.clone(),
+            peer_port: PeerPort::of(&config),
             headers: headers.clone(),
             lessor: lessor.clone(),
             changes,
@@ -167,8 +168,14 @@ impl Node {
             removed,
         });
         let (peers, _peer_files) = peers.for_peers();
-        let (consensus, reader) =
-            Consensus::start(raft_config(&config, bootstrap, peer_tls), peers, observer)?;
+        let (consensus, reader) = Consensus::start(
+            raft_config(&config, bootstrap, peer_tls),
+            peers,
+            observer.clone(),
+        )?;
+        if config.users_from_certificates || reader.auth_enabled() {
+            observer.peer_port.authentication_is_on();
+        }
         lessor.adopt(|| reader.leases());
         let metrics = Metrics::new(hub_queues.len(), config.extensive_metrics, lessor.clone());
         let export = config.traces.as_ref().map(Export::start).transpose()?;

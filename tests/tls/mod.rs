@@ -4,6 +4,7 @@
 mod clients;
 mod http;
 mod members;
+mod recipe;
 mod refused;
 mod reload;
 mod users;

@@ -6,6 +6,7 @@ mod caller;
 mod jwt;
 mod keys;
 mod password;
+mod peer_port;
 mod simple;
 mod tokens;
 
@@ -15,5 +16,6 @@ pub use jwt::Jwt;
 pub use keys::KeyError;
 pub use password::{DEFAULT_BCRYPT_COST, MAX_BCRYPT_COST, MIN_BCRYPT_COST};
 pub(crate) use password::{PasswordError, Passwords};
+pub(crate) use peer_port::PeerPort;
 pub use tokens::TokenKind;
 pub(crate) use tokens::{NoToken, Tokens};
