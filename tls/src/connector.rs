@@ -16,6 +16,7 @@ use crate::client_stream::ClientStream;
 use crate::files;
 use crate::protocol::Protocols;
 use crate::reload::Reload;
+use crate::revocation::{self, Revoked};
 use crate::roots::{self, Roots};
 use crate::settings::{Allowed, KeyPair, Settings, unusable};
 use crate::verifier::Verifier;
@@ -27,6 +28,8 @@ pub struct ConnectorSettings {
     pub trust: Trust,
     /// Restricts the trusted servers by the names in their certificates.
     pub allowed: Allowed,
+    /// The file with the revoked certificates.
+    pub revocation_list: Option<PathBuf>,
     /// The certificate to send if the server requests one.
     pub identity: Option<KeyPair>,
     /// The host name that the server's certificate must contain. None means the host of the URL.
@@ -51,7 +54,10 @@ pub enum Trust {
 impl From<Settings> for ConnectorSettings {
     /// Creates the settings for connections to other members.
     fn from(settings: Settings) -> Self {
+        let verifies = settings.verifies_clients();
         Self {
+            // A member that is dialled may ask to be served on that connection.
+            revocation_list: settings.revocation_list.filter(|_| verifies),
             trust: match settings.trusted_ca {
                 _ if settings.trusts_any_server => Trust::AnyServer,
                 Some(path) => Trust::File(path),
@@ -74,6 +80,7 @@ struct Shared {
     identity: Option<Reload<SingleCertAndKey>>,
     /// None if all servers are trusted.
     roots: Option<Reload<Roots>>,
+    revoked: Option<Reload<Revoked>>,
 }
 
 impl Connector {
@@ -89,6 +96,11 @@ impl Connector {
                 Trust::File(path) => Some(roots::follow(Some(path.clone()))?),
                 Trust::AnyServer => None,
             },
+            revoked: settings
+                .revocation_list
+                .clone()
+                .map(revocation::follow)
+                .transpose()?,
             identity: settings.identity.clone().map(files::key_pair).transpose()?,
             settings,
         };
@@ -135,7 +147,7 @@ impl Shared {
         let roots = self.roots.as_ref().map(Reload::get);
         let verifier = Verifier::new(
             roots,
-            None,
+            self.revoked.as_ref().map(Reload::get),
             settings.allowed.clone(),
             provider.signature_verification_algorithms,
         );

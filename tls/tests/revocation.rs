@@ -75,12 +75,16 @@ fn start(server: &Settings) -> Handshakes {
     Handshakes::start(acceptor, "handshakes", 1).expect("a thread")
 }
 
-async fn is_revoked(server: &Handshakes, client: &Settings) -> bool {
+fn sockets() -> [Socket; 2] {
     let (near, far) = UnixStream::pair().expect("sockets");
-    let [near, far] = [near, far].map(|socket| {
+    [near, far].map(|socket| {
         socket.set_nonblocking(true).expect("a socket");
         Socket::Unix(socket)
-    });
+    })
+}
+
+async fn is_revoked(server: &Handshakes, client: &Settings) -> bool {
+    let [near, far] = sockets();
     let connector = Connector::new(client.clone()).expect("usable files");
     let near = near.register().expect("registered");
     let (accepted, stream) =
@@ -133,4 +137,16 @@ async fn a_new_list_counts_while_certificate_and_key_do_not_match() {
     fs::copy(&client.identity.key, &server.identity.key).expect("copied");
     fs::write(directory.path().join("crl"), [pem(200), pem(7)].concat()).expect("written");
     assert!(is_revoked(&running, &client).await);
+}
+
+#[tokio::test]
+async fn a_member_does_not_dial_a_revoked_one() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (server, client) = settings(directory.path(), &pem(1));
+    let (server, [near, far]) = (start(&server), sockets());
+    let connector = Connector::new(client).expect("usable files");
+    let near = near.register().expect("registered");
+    let (_, stream) = tokio::join!(server.accept(far, false), connector.connect("host", near));
+    let error = stream.expect_err("refused");
+    assert!(error.to_string().ends_with("is revoked"), "{error}");
 }

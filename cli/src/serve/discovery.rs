@@ -69,6 +69,7 @@ fn registry(given: &Given, endpoints: &str) -> Result<Registry, Refusal> {
         endpoints: endpoints.collect::<Result<_, _>>()?,
         user: user(given),
         tls: ConnectorSettings {
+            revocation_list: None,
             trust: match authorities {
                 _ if trusts_any => Trust::AnyServer,
                 Some(authorities) => Trust::File(authorities),

@@ -92,6 +92,7 @@ impl AsyncWrite for SingleWrites {
 
 fn connector_settings(options: &Tls) -> ConnectorSettings {
     ConnectorSettings {
+        revocation_list: None,
         trust: match &options.ca {
             _ if options.dangerously_skip_verify => Trust::AnyServer,
             Some(path) => Trust::File(path.clone()),

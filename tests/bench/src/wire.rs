@@ -108,6 +108,7 @@ impl Connection {
             return Self::over(socket).await;
         }
         let tls = Connector::new(ConnectorSettings {
+            revocation_list: None,
             trust: Trust::AnyServer,
             allowed: Allowed::default(),
             identity: None,
