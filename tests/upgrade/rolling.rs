@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{PutRequest, RangeRequest};
-use keystead_tests::{Cluster, Kind, Unary, eventually, is_long, keystead};
+use keystead_tests::{Cluster, Kind, Unary, eventually, is_long, keystead, skip};
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
@@ -37,7 +37,7 @@ fn earlier_release() -> Option<PathBuf> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
     let Some(earlier) = block_in_place(earlier_release) else {
-        return println!("skipped: only the long run builds the earlier release");
+        return skip("only the long run builds the earlier release");
     };
     let cluster = Cluster::prepare(Kind::Keystead, 3, &[]).await;
     let mut cluster = cluster.expect("only etcd may be missing");
