@@ -4,11 +4,12 @@
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Once, OnceLock, Weak};
+use std::sync::{Arc, Once, Weak};
 use std::task::{Context, Poll};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use futures::stream::{FuturesUnordered, StreamExt};
 use futures::task::AtomicWaker;
 use keystead_client as client;
@@ -36,8 +37,8 @@ static ENDED: AtomicBool = AtomicBool::new(false);
 /// The runtime of this process, if it has started.
 #[derive(Default)]
 struct Current {
-    runtime: OnceLock<Runtime>,
-    /// Held by the thread that starts the runtime.
+    runtime: ArcSwapOption<Runtime>,
+    /// Held by the thread that starts or ends the runtime.
     making: Mutex<()>,
 }
 
@@ -46,7 +47,7 @@ struct Current {
 /// Returns false if the runtime is already running, which keeps its threads.
 pub fn set_threads(threads: usize) -> bool {
     THREADS.store(threads.max(1), Ordering::Relaxed);
-    CURRENT.with(|current| current.runtime.get().is_none())
+    CURRENT.with(|current| current.runtime.load().is_none())
 }
 
 /// Shuts the runtime down for good. Running and later calls fail with `Closed`. Waits about one second at most while leases are revoked.
@@ -56,10 +57,23 @@ pub fn shut_down() {
     CURRENT.with(|current| {
         // Another thread may be starting the runtime: wait for it, then end that runtime too.
         let _making = current.making.lock();
-        if let Some(runtime) = current.runtime.get() {
+        if let Some(runtime) = current.runtime.load_full() {
             runtime.end();
         }
     });
+}
+
+/// Ends the runtime and its threads, for a language that has closed its last client. Running calls fail with `Closed`. The next call
+/// starts a new runtime. Always logs a record, which wakes a thread in [`crate::logs::next`].
+pub fn stop() {
+    CURRENT.with(|current| {
+        let _making = current.making.lock();
+        if let Some(runtime) = current.runtime.load_full() {
+            runtime.end();
+            current.runtime.store(None);
+        }
+    });
+    tracing::debug!("the I/O thread has stopped");
 }
 
 /// Shuts the runtime down when the process exits normally, for languages that have no hook of their own.
@@ -89,16 +103,17 @@ pub(crate) fn current() -> Result<Arc<Inbox>> {
         return Err(Error::closed());
     }
     CURRENT.with(|current| {
-        if let Some(runtime) = current.runtime.get() {
+        if let Some(runtime) = &*current.runtime.load() {
             return Ok(runtime.inbox.clone());
         }
         let _making = current.making.lock();
-        let runtime = match current.runtime.get() {
+        let runtime = match current.runtime.load_full() {
             Some(runtime) => runtime,
             None if ENDED.load(Ordering::Relaxed) => return Err(Error::closed()),
             None => {
-                let runtime = Runtime::start(THREADS.load(Ordering::Relaxed))?;
-                current.runtime.get_or_init(|| runtime)
+                let runtime = Arc::new(Runtime::start(THREADS.load(Ordering::Relaxed))?);
+                current.runtime.store(Some(runtime.clone()));
+                runtime
             }
         };
         Ok(runtime.inbox.clone())
