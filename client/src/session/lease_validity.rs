@@ -162,6 +162,11 @@ impl LeaseValidity {
         self.renewal.lock().ttl
     }
 
+    /// When the grant or the latest answered renewal was sent.
+    pub(crate) fn counts_from(&self) -> Moment {
+        self.renewal.lock().sent
+    }
+
     /// The current state.
     pub(crate) fn state(&self) -> SessionState {
         self.state_at(Moment::now())

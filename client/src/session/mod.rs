@@ -132,7 +132,8 @@ impl Client {
     /// Grants a lease of `ttl` and keeps it alive.
     ///
     /// # Errors
-    /// See [`Client::grant`].
+    /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to answer. Otherwise see
+    /// [`Client::grant`].
     pub async fn session(&self, ttl: Duration) -> Result<Session> {
         let handle = self.sessions().start(self, ttl).await?;
         Ok(Session::new(self.clone(), handle))

@@ -205,8 +205,7 @@ impl Task {
     fn handle_order(&mut self, order: Order) {
         match order {
             Order::KeepAlive(validity) => {
-                // The lease was granted or renewed just now.
-                let next = Moment::now().after(interval(validity.ttl()));
+                let next = validity.counts_from().after(interval(validity.ttl()));
                 let pending = None;
                 self.leases.insert(
                     validity.lease(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
+use tonic::Code;
 
 use super::Session;
 use super::clock::Moment;
@@ -15,7 +16,8 @@ use super::renewal::KeepaliveStreams;
 use super::task::{SessionHandle, session_lost};
 use crate::channel::{Boxed, Channel};
 use crate::client::Client;
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
+use crate::lease::grant::Granted;
 use crate::lease::ttl_secs;
 use crate::locks::Mutex;
 use crate::options::CallOptions;
@@ -23,6 +25,10 @@ use crate::options::CallOptions;
 /// The default TTL. If a holder dies, other clients wait this long; a holder that loses its connection keeps its locks
 /// for almost this long.
 pub(crate) const DEFAULT_TTL: Duration = Duration::from_secs(10);
+
+/// How often a new session asks for a lease. The first request may have waited for a connection, the second for an
+/// election; a third late answer means that the TTL is too short for this cluster.
+const GRANT_ATTEMPTS: u32 = 3;
 
 /// The sessions shared by all clones of a client. It holds no reference to a client, so it is dropped with the last
 /// clone.
@@ -91,8 +97,7 @@ impl Sessions {
     async fn started(&self, client: &Client, ttl: Duration) -> Result<Arc<SessionHandle>> {
         let (client, streams, options) = (client.clone(), self.streams.clone(), self.options);
         let started = tokio::spawn(async move {
-            let sent = Moment::now();
-            let granted = client.grant(ttl).await?;
+            let (granted, sent) = fresh_lease(&client, ttl).await?;
             let sink = client.channel().sink().clone();
             let validity =
                 LeaseValidity::new(granted.lease, granted.ttl, sent, granted.header, sink);
@@ -137,4 +142,24 @@ impl Sessions {
             }
         }
     }
+}
+
+/// Grants a lease, and returns it with the time from which it counts. That is the time of the request, so a late answer
+/// would leave the session suspect or lost from its start. Such a lease has no keys, and is left to expire.
+async fn fresh_lease(client: &Client, ttl: Duration) -> Result<(Granted, Moment)> {
+    for _ in 0..GRANT_ATTEMPTS {
+        let sent = Moment::now();
+        let granted = client.grant(ttl).await?;
+        if sent.until(Moment::now()) < granted.ttl / 2 {
+            return Ok((granted, sent));
+        }
+    }
+    let message = format!(
+        "granting a lease took more than half of its TTL of {ttl:?}, {GRANT_ATTEMPTS} times in a row; use a longer TTL"
+    );
+    Err(Error::local(
+        Kind::DeadlineExceeded,
+        Code::DeadlineExceeded,
+        message,
+    ))
 }

@@ -87,6 +87,47 @@ async fn a_session_renews_its_lease_every_third_of_the_ttl() {
     assert!(session.remaining() <= Duration::from_millis(8_100));
 }
 
+/// Answers the first `late` grants after their TTL of a second has passed. Later leases last for a minute.
+async fn member_with_late_grants(late: i64) -> Member {
+    let grants = AtomicI64::new(0);
+    Member::start(move |call| {
+        if call.method != "LeaseGrant" {
+            return Reply::Silence;
+        }
+        let id = grants.fetch_add(1, Ordering::Relaxed) + 1;
+        let granted = |ttl| LeaseGrantResponse {
+            header: Some(CLUSTER),
+            id,
+            ttl,
+            error: String::new(),
+        };
+        match id <= late {
+            true => Reply::Late(secs(1), framed(&granted(1))),
+            false => say(&granted(60)),
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_session_replaces_a_lease_that_was_granted_late() {
+    let member = member_with_late_grants(1).await;
+    let session = member.client().session(secs(1)).await.expect("granted");
+    assert_eq!(
+        (session.lease(), session.state()),
+        (2, SessionState::Active)
+    );
+}
+
+#[tokio::test]
+async fn a_session_fails_to_start_when_every_grant_is_late() {
+    let member = member_with_late_grants(i64::MAX).await;
+    let failed = member.client().session(secs(1)).await.err();
+    let error = failed.expect("no lease is valid when it arrives");
+    assert_eq!(error.kind, Kind::DeadlineExceeded);
+    assert!(error.message.contains("use a longer TTL"), "{error}");
+}
+
 #[tokio::test]
 async fn a_session_without_answers_becomes_suspect_and_then_lost() {
     let member = member(|_| Reply::Silence).await;
