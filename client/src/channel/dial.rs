@@ -4,6 +4,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -37,8 +38,9 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// A connected socket.
 struct Dialled {
-    socket: Box<dyn Socket>,
+    /// Dropped before the socket, whose number the program may reuse as soon as it is closed.
     registered: RegisteredDescriptor,
+    socket: Box<dyn Socket>,
 }
 
 impl Dialled {
@@ -121,12 +123,14 @@ impl Dialler {
             } => {
                 let resolved = lookup_host((host.as_str(), *port)).await?;
                 let socket = connect_first(resolved).await?;
-                let registered = RegisteredDescriptor::new(&socket);
+                let descriptor = socket.as_raw_fd();
+                // Only after the handshake, because a failed one closes the socket.
+                let register = || RegisteredDescriptor::new(&descriptor);
                 if *encrypted {
                     let wrapped = self.encryption.wrap(host, socket).await;
-                    Ok(Dialled::new(wrapped.map_err(not_encrypted)?, registered))
+                    Ok(Dialled::new(wrapped.map_err(not_encrypted)?, register()))
                 } else {
-                    Ok(Dialled::new(socket, registered))
+                    Ok(Dialled::new(socket, register()))
                 }
             }
         }
