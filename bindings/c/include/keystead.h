@@ -3,9 +3,11 @@
  * A function that talks to a server returns a ks_call. Run it in one of three ways:
  *
  *     ks_error *error = NULL;
- *     ks_kv *kv = ks_wait(ks_get(client, ks_text("greeting")), 5000, &error);    blocks for 5 s at most
+ *     ks_kv *kv = ks_wait_get(client, ks_text("greeting"), 5000, &error);        blocks for 5 s at most
  *     ks_start(ks_get(client, ks_text("greeting")), callback, user, &error);     calls a function
  *     ks_submit(ks_get(client, ks_text("greeting")), queue, token, &error);      serves an event loop
+ *
+ * ks_wait_get(...) is ks_wait(ks_get(...), ...) with a typed result. keystead/wait.h has such a function for every call.
  *
  * Errors: a function that fails sets *error, if that is NULL. So a program can make several calls and look once, and sees the first error.
  * To go on after one, free it and set it to NULL. Wrong arguments make calls that fail, and NULL handles too. error itself may be NULL.
@@ -19,11 +21,21 @@
  * Threads: every function may be called from any thread at any time.
  *
  * Fork: a child must not use its parent's handles, which give KS_ERROR_KIND_FORKED there; it connects again. The parent's locks stay with the
- * parent.
+ * parent. The child may close every inherited descriptor before it connects. No process may close descriptors that the library opened in it.
+ *
+ * Signals: the library installs no handler, raises no SIGPIPE, and its threads block all signals. A signal does not end ks_wait, and a signal
+ * handler must not call any function here. To react to signals, poll a signalfd beside a ks_queue, or call ks_cancel from a thread in sigwait.
+ *
+ * pthread_cancel: no function is a cancellation point. The request stays pending until the function has returned; ks_cancel ends a wait.
+ * Asynchronous cancellation and longjmp out of a function or a callback are not allowed.
+ *
+ * Stacks: a thread that waits may send its request itself, so it needs 256 KiB of free stack. A smaller stack may overflow. Callbacks have 2 MiB.
  *
  * Structs of options begin with their size, so that they can grow: ks_put_options options = {.size = sizeof options, .lease = lease};
  *
- * When the process exits, locks and sessions that are still held are released, which takes a second at most.
+ * Exit: atexit handlers and static destructors may make calls, and their locks are still held. Callbacks that were set up earlier stop before the
+ * globals older than the first client are destroyed. Last, the library releases the remaining locks and sessions, which takes a second at
+ * most; other threads that are waiting for a call stay blocked until the process has ended.
  */
 
 /* This file is generated from the sources in bindings/c/src. */
@@ -34,6 +46,21 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+/* The version of this header. */
+#define KS_VERSION "0.1.0"
+#define KS_VERSION_MAJOR 0
+#define KS_VERSION_MINOR 1
+#define KS_VERSION_PATCH 0
+
+/* Ignoring such a result is a mistake: a call that is not run sends nothing, and a result must be freed. */
+#if defined(__cplusplus) && __cplusplus >= 201703L
+#define KS_MUST_USE [[nodiscard]]
+#elif defined(__GNUC__)
+#define KS_MUST_USE __attribute__((warn_unused_result))
+#else
+#define KS_MUST_USE
+#endif
 
 /**
  * The state of a session, a lock or a leadership, judged by the local clock.
@@ -86,6 +113,28 @@ typedef enum ks_loss {
    */
   KS_LOSS_FORKED = 6,
 } ks_loss;
+
+/**
+ * The levels of log records. The numbers are those of syslog.
+ */
+typedef enum ks_log_level {
+  /**
+   * A failure.
+   */
+  KS_LOG_LEVEL_ERROR = 3,
+  /**
+   * A problem that the client handles itself.
+   */
+  KS_LOG_LEVEL_WARNING = 4,
+  /**
+   * Normal operation.
+   */
+  KS_LOG_LEVEL_INFO = 6,
+  /**
+   * Details for debugging.
+   */
+  KS_LOG_LEVEL_DEBUG = 7,
+} ks_log_level;
 
 /**
  * What a role may do with keys.
@@ -1015,7 +1064,7 @@ typedef struct ks_put_options {
    */
   bool if_present;
   /**
-   * Writes only if the last write to the key was at this revision.
+   * Writes only if the last write to the key was at this revision. 0 is no condition: use `ks_put_if` if the key may be missing.
    */
   int64_t if_mod_revision;
   /**
@@ -1037,7 +1086,7 @@ typedef struct ks_delete_options {
    */
   bool prev_kv;
   /**
-   * Deletes only if the last write to the key was at this revision. Needs a single key.
+   * Deletes only if the last write to the key was at this revision. Needs a single key. 0 is no condition: see `ks_delete_if`.
    */
   int64_t if_mod_revision;
   /**
@@ -1143,6 +1192,11 @@ typedef struct ks_txn {
    */
   bool once;
 } ks_txn;
+
+/**
+ * Receives a log record. `message` is valid until the callback returns.
+ */
+typedef void (*ks_log_callback)(void *user, enum ks_log_level level, const char *message);
 
 /**
  * The result of a call that was submitted to a queue.
@@ -2015,7 +2069,7 @@ ks_bytes ks_text(const char *text);
 ks_keys ks_key(ks_bytes key);
 
 /**
- * All keys that begin with `prefix`. An empty one stands for every key.
+ * All keys that begin with `prefix`. An empty one stands for every key. Deletions and grants of permissions refuse NULL.
  */
 ks_keys ks_prefix(ks_bytes prefix);
 
@@ -2032,86 +2086,103 @@ ks_keys ks_between(ks_bytes key, ks_bytes end);
 /**
  * Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_auth_enable(ks_client *client);
 
 /**
  * Turns authentication off. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_auth_disable(ks_client *client);
 
 /**
  * Reads whether authentication is on. Result: a `ks_auth_state`.
  */
+KS_MUST_USE
 ks_call *ks_auth_status(ks_client *client);
 
 /**
  * Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_user_add(ks_client *client, const char *name, const char *password);
 
 /**
  * Deletes a user. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_user_delete(ks_client *client, const char *name);
 
 /**
  * Reads the roles of a user. Result: a `ks_texts`.
  */
+KS_MUST_USE
 ks_call *ks_user_roles(ks_client *client, const char *name);
 
 /**
  * Lists the users. Result: a `ks_texts`.
  */
+KS_MUST_USE
 ks_call *ks_user_list(ks_client *client);
 
 /**
  * Changes the password of a user. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_user_change_password(ks_client *client, const char *name, const char *password);
 
 /**
  * Gives a role to a user. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_user_grant_role(ks_client *client, const char *name, const char *role);
 
 /**
  * Takes a role from a user. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_user_revoke_role(ks_client *client, const char *name, const char *role);
 
 /**
  * Adds a role. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_role_add(ks_client *client, const char *name);
 
 /**
  * Deletes a role. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_role_delete(ks_client *client, const char *name);
 
 /**
  * Reads the permissions of a role. Result: a `ks_permissions`.
  */
+KS_MUST_USE
 ks_call *ks_role_permissions(ks_client *client, const char *name);
 
 /**
  * Lists the roles. Result: a `ks_texts`.
  */
+KS_MUST_USE
 ks_call *ks_role_list(ks_client *client);
 
 /**
  * Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_role_grant(ks_client *client, const char *name, int access, ks_keys keys);
 
 /**
  * Takes the permission for exactly these keys from a role. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_role_revoke(ks_client *client, const char *name, ks_keys keys);
 
 /**
  * Creates a cache. Result: a `ks_cache`, which has all keys. A cache of more than `max_bytes` fails; 0 stands for the default.
  */
+KS_MUST_USE
 ks_call *ks_cache_open(ks_client *client,
                               ks_keys keys,
                               size_t max_bytes);
@@ -2134,11 +2205,13 @@ ks_lag *ks_cache_lag(ks_cache *cache, ks_error **error);
 /**
  * Waits until the cache has every write that ended before this call. Result: an `int64_t` with its revision.
  */
+KS_MUST_USE
 ks_call *ks_cache_sync(ks_cache *cache);
 
 /**
  * Waits until the cache has every write up to `revision`. No result.
  */
+KS_MUST_USE
 ks_call *ks_cache_reach(ks_cache *cache, int64_t revision);
 
 /**
@@ -2156,6 +2229,7 @@ ks_subscription *ks_cache_subscribe(ks_cache *cache,
  * Waits for the next notices of a subscription and returns at most `max`. Result: a `ks_cache_notices`, or NULL without an error after
  * `ks_subscription_cancel`. A timeout or a cancellation loses no notice.
  */
+KS_MUST_USE
 ks_call *ks_subscription_next(ks_subscription *subscription,
                                      size_t max);
 
@@ -2212,11 +2286,12 @@ bool ks_cancel(ks_call *call);
  * `endpoints` are URLs with commas between them, such as `http://127.0.0.1:2379`. NULL stands for the `ETCDCTL_*` variables. `options` may be
  * NULL.
  */
+KS_MUST_USE
 ks_call *ks_connect(const char *endpoints,
                            const ks_connect_options *options);
 
 /**
- * The same client, limited to the keys that begin with `prefix`. Free both.
+ * The same client, limited to the keys that begin with `prefix`, which must not be NULL. Free both.
  */
 ks_client *ks_namespace(ks_client *client, ks_bytes prefix, ks_error **error);
 
@@ -2230,6 +2305,7 @@ ks_client *ks_with_options(ks_client *client,
 /**
  * A client of one endpoint only, with the same options. Result: a `ks_client`.
  */
+KS_MUST_USE
 ks_call *ks_at(ks_client *client, const char *endpoint);
 
 /**
@@ -2240,12 +2316,14 @@ ks_texts *ks_endpoints(ks_client *client, ks_error **error);
 /**
  * Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
  */
+KS_MUST_USE
 ks_call *ks_sync_endpoints(ks_client *client);
 
 /**
  * Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
  * `KS_ERROR_KIND_CLOSED`. The handles must still be freed. No result.
  */
+KS_MUST_USE
 ks_call *ks_close(ks_client *client);
 
 /**
@@ -2261,40 +2339,46 @@ bool ks_set_threads(int64_t threads,
                     ks_error **error);
 
 /**
- * The version of this library.
+ * The version of the library that runs. `KS_VERSION` is that of the header.
  */
 const char *ks_version(void);
 
 /**
  * Lists the members. With `linearizable` a quorum confirms the list; otherwise one member says what it knows. Result: a `ks_members`.
  */
+KS_MUST_USE
 ks_call *ks_member_list(ks_client *client,
                                bool linearizable);
 
 /**
  * Adds a member with `len` peer URLs; a learner has no vote. Result: a `ks_member`.
  */
+KS_MUST_USE
 ks_call *ks_member_add(ks_client *client, const char *const *peer_urls, size_t len, bool is_learner);
 
 /**
  * Removes a member. Result: a `ks_members` with those that are left.
  */
+KS_MUST_USE
 ks_call *ks_member_remove(ks_client *client, uint64_t id);
 
 /**
  * Changes the `len` URLs at which the other members reach a member. Result: a `ks_members`.
  */
+KS_MUST_USE
 ks_call *ks_member_update(ks_client *client, uint64_t id, const char *const *peer_urls, size_t len);
 
 /**
  * Gives a learner a vote. Result: a `ks_members`.
  */
+KS_MUST_USE
 ks_call *ks_member_promote(ks_client *client, uint64_t id);
 
 /**
  * Campaigns in an election and waits until this candidate leads. `value` is what observers see. `options` may be NULL. Result: a `ks_guard`,
  * whose fencing token is the term. `ks_unlock` resigns. Go's `concurrency.Election` uses the same elections.
  */
+KS_MUST_USE
 ks_call *ks_campaign(ks_client *client,
                             ks_bytes name,
                             ks_bytes value,
@@ -2303,11 +2387,13 @@ ks_call *ks_campaign(ks_client *client,
 /**
  * Changes the value that observers of the election see. No result.
  */
+KS_MUST_USE
 ks_call *ks_proclaim(ks_guard *leadership, ks_bytes value);
 
 /**
  * Reads who leads: the leader's key with its value. Result: a `ks_kv`, or NULL without an error if there is no leader.
  */
+KS_MUST_USE
 ks_call *ks_leader(ks_client *client, ks_bytes name);
 
 /**
@@ -2319,6 +2405,7 @@ ks_observer *ks_observe(ks_client *client, ks_bytes name, ks_error **error);
  * Waits for the next change of leader or value; the first call returns the current leader. Result: a `ks_leader_event`. A timeout or a
  * cancellation loses no change.
  */
+KS_MUST_USE
 ks_call *ks_observe_next(ks_observer *observer);
 
 /**
@@ -2327,6 +2414,7 @@ ks_call *ks_observe_next(ks_observer *observer);
  * A period begins with a run and lasts for `every_ms`, at least a second. If it ends soon, the call waits for that, for five minutes at most.
  * With `retry`, a run that failed or died does not count.
  */
+KS_MUST_USE
 ks_call *ks_job_start(ks_client *client,
                              ks_bytes name,
                              int64_t every_ms,
@@ -2335,6 +2423,7 @@ ks_call *ks_job_start(ks_client *client,
 /**
  * Records the result of a run: the exit code, 0 for success, and the last 4 KiB of `output`. The handle must still be freed. No result.
  */
+KS_MUST_USE
 ks_call *ks_job_finish(ks_job_run *run,
                               int32_t exit_code,
                               ks_bytes output);
@@ -2342,16 +2431,19 @@ ks_call *ks_job_finish(ks_job_run *run,
 /**
  * Lists the jobs whose names begin with `prefix`, with their last runs. Result: a `ks_jobs`.
  */
+KS_MUST_USE
 ks_call *ks_job_list(ks_client *client, ks_bytes prefix);
 
 /**
  * Reads one key. Result: a `ks_kv`, or NULL without an error if the key does not exist.
  */
+KS_MUST_USE
 ks_call *ks_get(ks_client *client, ks_bytes key);
 
 /**
  * Reads a range of keys, all at one revision. `options` may be NULL. Result: a `ks_range_result`.
  */
+KS_MUST_USE
 ks_call *ks_range(ks_client *client, ks_keys keys, const ks_range_options *options);
 
 /**
@@ -2365,6 +2457,7 @@ ks_scanner *ks_scan(ks_client *client,
 /**
  * Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
  */
+KS_MUST_USE
 ks_call *ks_scan_next(ks_scanner *scanner);
 
 /**
@@ -2372,61 +2465,92 @@ ks_call *ks_scan_next(ks_scanner *scanner);
  *
  * If a condition of the options does not hold, nothing is written, and the error is `KS_ERROR_KIND_COMPARE_FAILED` with the current key.
  */
+KS_MUST_USE
 ks_call *ks_put(ks_client *client,
                        ks_bytes key,
                        ks_bytes value,
                        const ks_put_options *options);
 
 /**
+ * Writes one key if its last write was at `mod_revision`; 0 means that the key must not exist. `options` must have no condition. Otherwise like
+ * `ks_put`.
+ */
+KS_MUST_USE
+ks_call *ks_put_if(ks_client *client,
+                          ks_bytes key,
+                          ks_bytes value,
+                          int64_t mod_revision,
+                          const ks_put_options *options);
+
+/**
  * Deletes keys. `options` may be NULL. Result: a `ks_delete_result`.
  *
  * If a condition of the options does not hold, nothing is deleted, and the error is `KS_ERROR_KIND_COMPARE_FAILED` with the current key.
  */
+KS_MUST_USE
 ks_call *ks_delete(ks_client *client,
                           ks_keys keys,
                           const ks_delete_options *options);
 
 /**
+ * Deletes one key if its last write was at `mod_revision`; with 0 it never deletes anything. `options` must have no condition. Otherwise like
+ * `ks_delete`.
+ */
+KS_MUST_USE
+ks_call *ks_delete_if(ks_client *client,
+                             ks_keys keys,
+                             int64_t mod_revision,
+                             const ks_delete_options *options);
+
+/**
  * Drops the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_compact(ks_client *client, int64_t revision, bool physical);
 
 /**
  * Grants a lease of `ttl_ms`, at least a second. It ends unless `ks_lease_keep_alive` renews it; `ks_session_open` does that by itself.
  * Result: a `ks_lease`.
  */
+KS_MUST_USE
 ks_call *ks_lease_grant(ks_client *client,
                                int64_t ttl_ms);
 
 /**
  * Renews a lease once. Result: an `int64_t` with its remaining time in milliseconds.
  */
+KS_MUST_USE
 ks_call *ks_lease_keep_alive(ks_client *client, int64_t lease);
 
 /**
  * Reads the remaining time of a lease, and with `keys` the keys that are attached to it. Result: a `ks_lease_status`.
  */
+KS_MUST_USE
 ks_call *ks_lease_time_to_live(ks_client *client, int64_t lease, bool keys);
 
 /**
  * Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_lease_revoke(ks_client *client, int64_t lease);
 
 /**
  * Lists all leases. Result: a `ks_leases`.
  */
+KS_MUST_USE
 ks_call *ks_lease_list(ks_client *client);
 
 /**
  * Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
  */
+KS_MUST_USE
 ks_call *ks_lock_list(ks_client *client,
                              ks_bytes prefix);
 
 /**
  * Waits for a lock and takes it. `options` may be NULL. Result: a `ks_guard`. Go's `concurrency.Mutex` uses the same locks.
  */
+KS_MUST_USE
 ks_call *ks_lock(ks_client *client,
                         ks_bytes name,
                         const ks_lock_options *options);
@@ -2434,26 +2558,31 @@ ks_call *ks_lock(ks_client *client,
 /**
  * Takes a lock if it is free. Result: a `ks_guard`, or NULL without an error.
  */
+KS_MUST_USE
 ks_call *ks_try_lock(ks_client *client, ks_bytes name, const ks_lock_options *options);
 
 /**
  * Takes a reader-writer lock for reading, which other readers may do at the same time. Otherwise like `ks_lock`.
  */
+KS_MUST_USE
 ks_call *ks_read_lock(ks_client *client, ks_bytes name, const ks_lock_options *options);
 
 /**
  * Takes a reader-writer lock for reading if no writer holds it. Otherwise like `ks_try_lock`.
  */
+KS_MUST_USE
 ks_call *ks_try_read_lock(ks_client *client, ks_bytes name, const ks_lock_options *options);
 
 /**
  * Takes a reader-writer lock for writing. Otherwise like `ks_lock`.
  */
+KS_MUST_USE
 ks_call *ks_write_lock(ks_client *client, ks_bytes name, const ks_lock_options *options);
 
 /**
  * Takes a reader-writer lock for writing if it is free. Otherwise like `ks_try_lock`.
  */
+KS_MUST_USE
 ks_call *ks_try_write_lock(ks_client *client,
                                   ks_bytes name,
                                   const ks_lock_options *options);
@@ -2461,6 +2590,7 @@ ks_call *ks_try_write_lock(ks_client *client,
 /**
  * Takes one of the `permits` of a semaphore. All its users must give the same number. Otherwise like `ks_lock`.
  */
+KS_MUST_USE
 ks_call *ks_acquire(ks_client *client,
                            ks_bytes name,
                            int64_t permits,
@@ -2469,6 +2599,7 @@ ks_call *ks_acquire(ks_client *client,
 /**
  * Takes a permit of a semaphore if one is free. Otherwise like `ks_try_lock`.
  */
+KS_MUST_USE
 ks_call *ks_try_acquire(ks_client *client,
                                ks_bytes name,
                                int64_t permits,
@@ -2477,6 +2608,7 @@ ks_call *ks_try_acquire(ks_client *client,
 /**
  * Releases a lock or a permit, or resigns a leadership. The handle must still be freed. No result. Releasing it again does nothing.
  */
+KS_MUST_USE
 ks_call *ks_unlock(ks_guard *guard);
 
 /**
@@ -2490,7 +2622,7 @@ int64_t ks_guard_fencing_token(ks_guard *guard);
 ks_bytes *ks_guard_key(ks_guard *guard, ks_error **error);
 
 /**
- * The lease that the key is attached to. 0 if there is no such guard.
+ * The lease that the key is attached to. -1 if there is no such guard, which every call refuses as a lease.
  */
 int64_t ks_guard_lease(ks_guard *guard);
 
@@ -2513,12 +2645,14 @@ bool ks_guard_check(ks_guard *guard,
 /**
  * Waits until the lock is lost or released. Result: an `int64_t` with a `ks_loss`.
  */
+KS_MUST_USE
 ks_call *ks_guard_lost(ks_guard *guard);
 
 /**
  * Writes one key if the lock is still held, which the server checks in the same step. `options` may be NULL and must have no condition.
  * Result: a `ks_put_result`. Fails with `KS_ERROR_KIND_LOCK_LOST`, and writes nothing, if the lock is no longer held.
  */
+KS_MUST_USE
 ks_call *ks_guard_put(ks_guard *guard,
                              ks_bytes key,
                              ks_bytes value,
@@ -2528,42 +2662,61 @@ ks_call *ks_guard_put(ks_guard *guard,
  * Runs a transaction if the lock is still held, which the server checks in the same step. `once` has no effect. Result: a `ks_txn_result`.
  * Fails with `KS_ERROR_KIND_LOCK_LOST`, and runs neither branch, if the lock is no longer held.
  */
+KS_MUST_USE
 ks_call *ks_guard_txn(ks_guard *guard,
                              const ks_txn *txn);
 
 /**
+ * Passes the library's log records of `level`, a `ks_log_level`, and more severe ones to `callback`. Without a callback, or after NULL, the
+ * library logs nothing. When this function returns, an earlier callback no longer runs on another thread.
+ *
+ * The callback runs on a thread of its own. If it falls behind, records are dropped and a warning counts them. A forked child keeps it.
+ */
+bool ks_set_log(ks_log_callback callback,
+                void *user,
+                int32_t level,
+                ks_error **error);
+
+/**
  * Reads the status of the member that answers. Result: a `ks_status`.
  */
+KS_MUST_USE
 ks_call *ks_member_status(ks_client *client);
 
 /**
  * Returns the unused space of a member's store to the file system. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_defragment(ks_client *client);
 
 /**
  * Computes the hash of a member's keys up to `revision`; 0 stands for the newest. Result: a `ks_hash_result`.
  */
+KS_MUST_USE
 ks_call *ks_hash(ks_client *client, int64_t revision);
 
 /**
  * Lists the active alarms of all members. Result: a `ks_alarm_list`.
  */
+KS_MUST_USE
 ks_call *ks_alarms(ks_client *client);
 
 /**
  * Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
  */
+KS_MUST_USE
 ks_call *ks_disarm(ks_client *client, uint64_t member_id, int kind);
 
 /**
  * Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
  */
+KS_MUST_USE
 ks_call *ks_move_leader(ks_client *client, uint64_t target);
 
 /**
  * Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
  */
+KS_MUST_USE
 ks_call *ks_save_snapshot(ks_client *client, const char *file);
 
 /**
@@ -2571,7 +2724,8 @@ ks_call *ks_save_snapshot(ks_client *client, const char *file);
  * background and at once for all its users: a lock is released, a session's keys are deleted, and calls that wait for a change return. A
  * client's connections stay while others use them.
  *
- * Returns false if there is nothing to free: for NULL, for what was freed before, and in a forked child for what belongs to its parent.
+ * Returns false if there is nothing to free: for NULL, for a handle that was freed before, and in a forked child for what belongs to its
+ * parent. Free a result or an error only once: a later one may have the same address.
  */
 bool ks_free(void *what);
 
@@ -2596,21 +2750,25 @@ bool ks_queue_next(ks_queue *queue, ks_completion *completion);
 /**
  * Closes a barrier, so that `ks_barrier_wait` waits. Result: an `int64_t`: 1 if it was open.
  */
+KS_MUST_USE
 ks_call *ks_barrier_hold(ks_client *client, ks_bytes name);
 
 /**
  * Opens a barrier, so that all who wait continue. Result: an `int64_t`: 1 if it was closed.
  */
+KS_MUST_USE
 ks_call *ks_barrier_release(ks_client *client, ks_bytes name);
 
 /**
  * Waits until a barrier is open. No result.
  */
+KS_MUST_USE
 ks_call *ks_barrier_wait(ks_client *client, ks_bytes name);
 
 /**
  * Adds an item to the end of a queue in the store. No result.
  */
+KS_MUST_USE
 ks_call *ks_enqueue(ks_client *client, ks_bytes name, ks_bytes item);
 
 /**
@@ -2620,6 +2778,7 @@ ks_call *ks_enqueue(ks_client *client, ks_bytes name, ks_bytes item);
  * After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` and has taken nothing. The time limit of `ks_wait`, or `ks_cancel`,
  * may lose an item that was being taken.
  */
+KS_MUST_USE
 ks_call *ks_dequeue(ks_client *client,
                            ks_bytes name,
                            int64_t timeout_ms);
@@ -2629,6 +2788,7 @@ ks_call *ks_dequeue(ks_client *client,
  *
  * `metadata` is JSON, or NULL. `ttl_ms` is how long the endpoint outlives a process that was killed; 0 stands for the default.
  */
+KS_MUST_USE
 ks_call *ks_register(ks_client *client,
                             ks_bytes service,
                             const char *address,
@@ -2649,17 +2809,20 @@ ks_registration_status *ks_registration_look(ks_registration *registration,
 /**
  * Waits until the status differs from `seen`. Result: a `ks_registration_status`.
  */
+KS_MUST_USE
 ks_call *ks_registration_changed(ks_registration *registration,
                                         const ks_registration_status *seen);
 
 /**
  * Removes an endpoint from the registry. The handle must still be freed. No result.
  */
+KS_MUST_USE
 ks_call *ks_withdraw(ks_registration *registration);
 
 /**
  * Follows the endpoints of a service. Result: a `ks_resolver`, which knows them.
  */
+KS_MUST_USE
 ks_call *ks_resolve(ks_client *client, ks_bytes service);
 
 /**
@@ -2678,12 +2841,14 @@ ks_service_endpoint *ks_resolver_pick(ks_resolver *resolver,
  * Waits until the endpoints differ from `seen`, which `ks_resolver_endpoints` or this call returned; NULL stands for none. Result: a
  * `ks_service_endpoints`.
  */
+KS_MUST_USE
 ks_call *ks_resolver_changed(ks_resolver *resolver,
                                     const ks_service_endpoints *seen);
 
 /**
  * Waits until the resolver knows every registration that ended before this call. Result: an `int64_t` with its revision.
  */
+KS_MUST_USE
 ks_call *ks_resolver_sync(ks_resolver *resolver);
 
 /**
@@ -2726,10 +2891,11 @@ bool ks_server_restart(ks_server *server,
 /**
  * Grants a lease of `ttl_ms`, at least a second, and keeps it alive. Result: a `ks_session`.
  */
+KS_MUST_USE
 ks_call *ks_session_open(ks_client *client, int64_t ttl_ms);
 
 /**
- * The id of the session's lease. 0 if there is no such session.
+ * The id of the session's lease. -1 if there is no such session, which every call refuses as a lease.
  */
 int64_t ks_session_lease(ks_session *session);
 
@@ -2756,17 +2922,30 @@ ks_loss ks_session_loss(ks_session *session);
 /**
  * Waits until the session is lost. Result: an `int64_t` with a `ks_loss`.
  */
+KS_MUST_USE
 ks_call *ks_session_lost(ks_session *session);
 
 /**
  * Writes a key that is deleted when the session ends. Result: a `ks_put_result`.
  */
+KS_MUST_USE
 ks_call *ks_session_put(ks_session *session, ks_bytes key, ks_bytes value);
 
 /**
  * Ends the session and deletes its keys. The handle must still be freed. No result.
  */
+KS_MUST_USE
 ks_call *ks_session_close(ks_session *session);
+
+/**
+ * Opens nothing for the signal pipe, which is the library's only pair of stream sockets.
+ */
+int __wrap_socketpair(int domain, int kind, int protocol, int (*pair)[2]);
+
+/**
+ * Gives a runtime that duplicates the signal pipe a descriptor of its own, which never becomes readable.
+ */
+int __wrap_fcntl(int descriptor, int command, long argument);
 
 /**
  * Prepares runs; `isolation` is a `ks_isolation`. Sends nothing. NULL, with an error, if an argument is wrong.
@@ -2776,17 +2955,20 @@ ks_stm *ks_stm_new(ks_client *client, int isolation, ks_error **error);
 /**
  * Begins a run. Result: a `ks_stm_run`.
  */
+KS_MUST_USE
 ks_call *ks_stm_begin(ks_stm *stm);
 
 /**
  * Reads a key, including the run's own writes. Result: a `ks_bytes` with the value, or NULL without an error if the key does not exist.
  */
+KS_MUST_USE
 ks_call *ks_stm_get(ks_stm_run *run,
                            ks_bytes key);
 
 /**
  * Reads a range of keys, including the run's own writes. Result: a `ks_pairs`.
  */
+KS_MUST_USE
 ks_call *ks_stm_range(ks_stm_run *run, ks_keys keys);
 
 /**
@@ -2806,11 +2988,13 @@ bool ks_stm_delete(ks_stm_run *run, ks_bytes key, ks_error **error);
 /**
  * Commits a run if nothing that it read has changed, and ends it. Result: an `int64_t`: 1 if it was committed; 0 if another run must begin.
  */
+KS_MUST_USE
 ks_call *ks_stm_commit(ks_stm_run *run);
 
 /**
  * Runs a transaction. Result: a `ks_txn_result`.
  */
+KS_MUST_USE
 ks_call *ks_txn_run(ks_client *client, const ks_txn *txn);
 
 /**
@@ -2821,12 +3005,14 @@ ks_update *ks_update_new(ks_client *client, ks_bytes key, ks_error **error);
 /**
  * Reads the key. Result: a `ks_kv`, or NULL without an error if it does not exist.
  */
+KS_MUST_USE
 ks_call *ks_update_read(ks_update *update);
 
 /**
  * Writes the new value if the key is as it was read; NULL deletes the key. Result: a `ks_header`, or NULL without an error if another client
  * changed the key first.
  */
+KS_MUST_USE
 ks_call *ks_update_write(ks_update *update,
                                 ks_bytes value);
 
@@ -2838,6 +3024,7 @@ ks_kv *ks_update_current(ks_update *update, ks_error **error);
 /**
  * Watches keys. `options` may be NULL. When the call ends, the server has started the watch. Result: a `ks_watcher`.
  */
+KS_MUST_USE
 ks_call *ks_watch(ks_client *client, ks_keys keys, const ks_watch_options *options);
 
 /**
@@ -2846,6 +3033,7 @@ ks_call *ks_watch(ks_client *client, ks_keys keys, const ks_watch_options *optio
  *
  * A timeout or a cancellation loses no notice. If the watch has failed, the call fails with the reason.
  */
+KS_MUST_USE
 ks_call *ks_watch_next(ks_watcher *watcher,
                               size_t max);
 
@@ -2862,5 +3050,7 @@ ks_lag *ks_watch_lag(ks_watcher *watcher, ks_error **error);
 #ifdef __cplusplus
 }  // extern "C"
 #endif  // __cplusplus
+
+#include "keystead/wait.h"
 
 #endif  /* KEYSTEAD_H */

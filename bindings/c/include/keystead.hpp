@@ -10,10 +10,12 @@
 // Errors: every failed call throws `keystead::Error`.
 //
 // Threads: every thread may use every object at any time, except that only one at a time may read from a watch, a scan
-// or a subscription, and that nothing may use an object while it is moved or destroyed.
+// or a subscription or run a `Call`, and that nothing may use an object while it is moved or destroyed.
 //
 // Fork: a child must connect again. Objects of its parent throw `ErrorKind::Forked` there, and the parent's locks stay
 // with the parent.
+//
+// keystead.h has the rules for signals, `pthread_cancel`, stack sizes and the exit of the process.
 #pragma once
 
 #include <keystead/client.hpp>

@@ -53,6 +53,16 @@ impl ks_bytes {
         // SAFETY: the caller promises it.
         unsafe { self.optional() }.map(Option::unwrap_or_default)
     }
+
+    /// Copies the bytes. NULL is an error.
+    ///
+    /// # Safety
+    /// As for [`ks_bytes::optional`].
+    pub(crate) unsafe fn required(self, what: &str) -> Result<Bytes> {
+        // SAFETY: the caller promises it.
+        let bytes = unsafe { self.optional() }?;
+        bytes.ok_or_else(|| Error::invalid(format!("{what} is NULL")))
+    }
 }
 
 /// The bytes of a text that ends with a zero byte. They are not copied.
@@ -113,7 +123,7 @@ pub extern "C" fn ks_key(key: ks_bytes) -> ks_keys {
     keys(ks_keys_kind::Key, key, NOTHING)
 }
 
-/// All keys that begin with `prefix`. An empty one stands for every key.
+/// All keys that begin with `prefix`. An empty one stands for every key. Deletions and grants of permissions refuse NULL.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_prefix(prefix: ks_bytes) -> ks_keys {
     keys(ks_keys_kind::Prefix, prefix, NOTHING)
@@ -144,6 +154,18 @@ impl ks_keys {
             ks_keys_kind::Between => arguments::keys(key, end, None, None),
         };
         Ok(keys?)
+    }
+
+    /// For calls that delete keys or grant access to them. NULL, as from an unset variable, must not stand for every key there.
+    ///
+    /// # Safety
+    /// As for [`ks_bytes::optional`].
+    pub(crate) unsafe fn read_explicit(self) -> Result<KeyRange> {
+        // SAFETY: the caller promises it.
+        unsafe {
+            self.key.required("the key or prefix")?;
+            self.read()
+        }
     }
 }
 
@@ -278,6 +300,18 @@ pub(crate) unsafe fn array<'a, T>(items: *const T, len: usize) -> Result<&'a [T]
     }
     // SAFETY: the caller promises it, and the length fits.
     Ok(unsafe { std::slice::from_raw_parts(items, len) })
+}
+
+/// The lease of a session or a guard that does not exist. With 0, a write would make a permanent key.
+pub(crate) const NO_LEASE: i64 = -1;
+
+/// The lease of a write; 0 for none.
+pub(crate) fn lease(lease: i64) -> Result<i64> {
+    if lease == NO_LEASE {
+        let text = "the lease is -1: its session or lock was not acquired, or was freed";
+        return Err(Error::invalid(text));
+    }
+    Ok(arguments::natural(lease)?)
 }
 
 /// A time in milliseconds. `None` for 0.

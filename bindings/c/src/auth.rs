@@ -276,7 +276,7 @@ pub unsafe extern "C" fn ks_role_grant(
             ks_access::ReadWrite => Access::ReadWrite,
             ks_access::Unknown => return Err(Error::invalid("the access is unknown")),
         };
-        let keys = keys.read()?;
+        let keys = keys.read_explicit()?;
         Ok(handles::get(client)?
             .grant_permission(text(name, "the name")?, Permission { access, keys }))
     })

@@ -125,7 +125,7 @@ pub extern "C" fn ks_cache_reach(cache: *mut ks_cache, revision: i64) -> *mut ks
 /// Closes the cache. Its handle must still be freed. Returns false if there is no such cache.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cache_close(cache: *mut ks_cache) -> bool {
-    handles::get(cache).map(|cache| cache.close()).is_ok()
+    handles::with(cache, |cache| cache.close()).is_ok()
 }
 
 /// The changes of a cache. Freeing it ends that.
@@ -159,9 +159,7 @@ pub extern "C" fn ks_subscription_next(
 /// Ends a subscription. Its handle must still be freed. Returns false if there is no such subscription.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_subscription_cancel(subscription: *mut ks_subscription) -> bool {
-    handles::get(subscription)
-        .map(|subscription| subscription.cancel())
-        .is_ok()
+    handles::with(subscription, |subscription| subscription.cancel()).is_ok()
 }
 
 /// The kinds of notices of a cache. Later versions may add some: skip those that you do not know.

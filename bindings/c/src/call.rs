@@ -11,6 +11,7 @@ use keystead_facade::{Completions, Error, Op, Result};
 use crate::callbacks::{self, Callback, ks_callback};
 use crate::delivery::Delivery;
 use crate::error::{caught, ks_error, now, tell};
+use crate::exit::Permit;
 use crate::handles::{self, handle};
 use crate::queue::{Completed, ks_queue};
 use crate::records::Answer;
@@ -56,7 +57,9 @@ trait Prepared: Send {
 
 impl<T: Answer> Prepared for facade::Call<T> {
     fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void> {
-        let done = (*self).wait(limit, || delivery.is_cancelled());
+        let op = Op::default();
+        delivery.started(op.clone());
+        let done = (*self).wait_unless_cancelled(limit, op);
         // The call may have ended in the moment in which it was cancelled.
         let delivered = delivery.deliver(|| done.map(Answer::answer));
         delivered.unwrap_or_else(|| Err(Error::interrupted()))
@@ -161,10 +164,13 @@ pub unsafe extern "C" fn ks_start(
         run(call, |prepared, running| {
             let callback = Callback::new(callback, user)?;
             let callbacks = callbacks::thread()?;
+            let permit = Permit::new();
             prepared.start(Box::new(move |settle| {
                 // The thread never ends.
                 let _ = callbacks.send(Box::new(move || {
-                    running.deliver(|| callback.call(settle));
+                    permit.run(|| {
+                        running.deliver(|| callback.call(settle));
+                    });
                 }));
             }))
         })
@@ -212,7 +218,10 @@ fn run(
 /// before; if the callback is running on another thread, waits until it has returned. So after `ks_cancel` a callback never uses its `user`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cancel(call: *mut ks_call) -> bool {
-    let cancelled = caught(|| Ok(handles::get(call)?.0.delivery.cancel()));
-    handles::remove(call.cast());
-    cancelled.unwrap_or(false)
+    let cancel = || {
+        let cancelled = handles::get(call)?.0.delivery.cancel();
+        handles::remove(call.cast());
+        Ok(cancelled)
+    };
+    caught(cancel).unwrap_or(false)
 }

@@ -42,13 +42,6 @@ impl Callback {
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Runs a callback unless the process exits, because what the callback uses may be gone then. An exit waits for a running one.
-fn run(job: Job) {
-    if let Ok(_delays_exit) = runtime::delay_end() {
-        job();
-    }
-}
-
 static THREAD: OnePerProcess<OnceLock<Sender<Job>>> = OnePerProcess::new();
 
 /// The callback thread. It starts with the first callback and runs until the process ends.
@@ -57,8 +50,11 @@ pub(crate) fn thread() -> Result<Sender<Job>> {
         if let Some(known) = thread.get() {
             return Ok(known.clone());
         }
+        crate::exit::prepare();
         let (sender, jobs) = channel::<Job>();
-        runtime::spawn("keystead-calls", move || jobs.into_iter().for_each(run))?;
+        runtime::spawn("keystead-calls", move || {
+            jobs.into_iter().for_each(|job| job())
+        })?;
         // If another thread was faster, the new one ends because its sender is dropped.
         Ok(thread.get_or_init(|| sender).clone())
     })

@@ -76,7 +76,8 @@ pub unsafe extern "C" fn ks_connect(
         let given = crate::arguments::options(options)?;
         let endpoints = optional_text(endpoints)?.map(|endpoints| vec![endpoints]);
         let connect = connect(endpoints, &given)?;
-        facade::runtime::shut_down_at_exit();
+        crate::exit::prepare();
+        crate::logs::start()?;
         Ok(facade::Client::open(
             connect.options()?,
             !given.lazy.is_set(),
@@ -109,7 +110,7 @@ unsafe fn connect(endpoints: Option<Vec<String>>, given: &ks_connect_options) ->
     }
 }
 
-/// The same client, limited to the keys that begin with `prefix`. Free both.
+/// The same client, limited to the keys that begin with `prefix`, which must not be NULL. Free both.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_namespace(
     client: *mut ks_client,
@@ -120,7 +121,7 @@ pub unsafe extern "C" fn ks_namespace(
     unsafe {
         now(error, std::ptr::null_mut(), || {
             Ok(handles::add(
-                handles::get(client)?.namespace(&prefix.read()?),
+                handles::get(client)?.namespace(&prefix.required("the prefix")?),
             ))
         })
     }
@@ -203,7 +204,7 @@ pub extern "C" fn ks_close(client: *mut ks_client) -> *mut ks_call {
 /// Whether the client was closed or freed.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_is_closed(client: *mut ks_client) -> bool {
-    handles::get(client).map_or(true, |client| client.is_closed())
+    handles::with(client, |client| client.is_closed()).unwrap_or(true)
 }
 
 /// Sets the number of threads that do input and output, one by default. Call it before anything else. Returns false, with an error, if the
@@ -220,7 +221,7 @@ pub unsafe extern "C" fn ks_set_threads(threads: i64, error: *mut *mut ks_error)
     unsafe { now(error, false, set) }
 }
 
-/// The version of this library.
+/// The version of the library that runs. `KS_VERSION` is that of the header.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()

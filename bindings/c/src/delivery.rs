@@ -1,7 +1,6 @@
 //! Decides whether the result of a running call still reaches the program, or `ks_cancel` comes first.
 
 use std::sync::Arc;
-use std::thread::{self, ThreadId};
 
 use keystead_facade::Op;
 use keystead_facade::locks::{Condvar, Mutex};
@@ -18,7 +17,7 @@ enum Stage {
     Running(Op),
     /// A callback runs on this thread. A cancellation may wait for its end.
     Delivering {
-        thread: ThreadId,
+        thread: libc::pthread_t,
         awaited: bool,
     },
     Ended,
@@ -44,7 +43,7 @@ impl Delivery {
             return None;
         }
         *now = Stage::Delivering {
-            thread: thread::current().id(),
+            thread: this_thread(),
             awaited: false,
         };
         drop(now);
@@ -57,11 +56,6 @@ impl Delivery {
         Some(delivered)
     }
 
-    /// Whether the call was cancelled, if it was not delivered.
-    pub(crate) fn is_cancelled(&self) -> bool {
-        matches!(*self.0.0.lock(), Stage::Ended)
-    }
-
     /// Cancels the call. Returns whether the program will get no result. If a callback is running on another thread, waits for its end.
     pub(crate) fn cancel(&self) -> bool {
         let (stage, changed) = &*self.0;
@@ -69,7 +63,7 @@ impl Delivery {
         match &mut *now {
             Stage::Pending => {}
             Stage::Running(op) => op.cancel(),
-            Stage::Delivering { thread, awaited } if *thread != thread::current().id() => {
+            Stage::Delivering { thread, awaited } if *thread != this_thread() => {
                 *awaited = true;
                 drop(changed.wait_while(now, |now| matches!(now, Stage::Delivering { .. })));
                 return false;
@@ -79,4 +73,10 @@ impl Delivery {
         *now = Stage::Ended;
         true
     }
+}
+
+/// Unlike `std::thread::current`, this works while the thread exits.
+fn this_thread() -> libc::pthread_t {
+    // SAFETY: it has no preconditions.
+    unsafe { libc::pthread_self() }
 }

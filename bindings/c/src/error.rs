@@ -1,6 +1,6 @@
 //! Errors, and the functions that keep panics inside this crate.
 
-use std::ffi::c_char;
+use std::ffi::{c_char, c_int};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use keystead_facade::{Error, ErrorKind, Outcome, Result};
@@ -130,6 +130,7 @@ impl ks_error {
 /// `to` is NULL or may be read and written to.
 pub(crate) unsafe fn tell(to: *mut *mut ks_error, error: Option<&Error>) {
     let Some(error) = error else { return };
+    without_cancellation(crate::exit::hold_other_threads);
     // SAFETY: the caller promises it.
     unsafe {
         if !to.is_null() && to.read().is_null() {
@@ -153,7 +154,21 @@ pub(crate) unsafe fn now<T>(
     done.unwrap_or(failed)
 }
 
-/// Turns a panic into an error.
+/// Turns a panic into an error, and keeps `pthread_cancel` out of `work`.
 pub(crate) fn caught<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(Error::panicked()))
+    without_cancellation(|| catch_unwind(AssertUnwindSafe(work)))
+        .unwrap_or_else(|_| Err(Error::panicked()))
+}
+
+/// `pthread_cancel` unwinds the stack in a system call, which aborts the process if Rust code is on it.
+fn without_cancellation<T>(work: impl FnOnce() -> T) -> T {
+    const PTHREAD_CANCEL_DISABLE: c_int = 1;
+    unsafe extern "C" {
+        safe fn pthread_setcancelstate(state: c_int, before: &mut c_int) -> c_int;
+    }
+    let mut before = 0;
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &mut before);
+    let done = work();
+    pthread_setcancelstate(before, &mut 0);
+    done
 }

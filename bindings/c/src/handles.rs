@@ -96,6 +96,11 @@ pub(crate) fn get<H: Handle>(handle: *const H) -> Result<H::Object> {
     })
 }
 
+/// Runs `work` on the object of a handle, for a function that reports no errors.
+pub(crate) fn with<H: Handle, T>(handle: *const H, work: impl FnOnce(H::Object) -> T) -> Result<T> {
+    crate::error::caught(|| get(handle).map(work))
+}
+
 /// Ends and removes an object. Returns false for a handle that does not exist.
 pub(crate) fn remove(handle: *const c_void) -> bool {
     let remove = |key| OBJECTS.with(|objects| objects.lock().remove(key));

@@ -186,7 +186,7 @@ pub struct ks_put_options {
     pub if_missing: flag,
     /// Writes only if the key exists.
     pub if_present: flag,
-    /// Writes only if the last write to the key was at this revision.
+    /// Writes only if the last write to the key was at this revision. 0 is no condition: use `ks_put_if` if the key may be missing.
     pub if_mod_revision: i64,
     /// Writes only if the key has this value. Not compared if NULL.
     pub if_value: ks_bytes,
@@ -225,7 +225,7 @@ pub(crate) unsafe fn put(
     let (key, value) = unsafe { (key.read()?, value.optional()?) };
     // An empty value needs no pointer.
     let value = value.or_else(|| (!ignore_value).then(facade::Bytes::new));
-    let lease = Some(arguments::natural(given.lease)?).filter(|&lease| lease != 0);
+    let lease = Some(crate::arguments::lease(given.lease)?).filter(|&lease| lease != 0);
     let ignore_lease = given.ignore_lease.is_set();
     let put = arguments::put(
         key,
@@ -249,12 +249,38 @@ pub unsafe extern "C" fn ks_put(
     options: *const ks_put_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let client = handles::get(client)?;
-        let given = crate::arguments::options(options)?;
-        let revision = Some(arguments::natural(given.if_mod_revision)?).filter(|&it| it != 0);
+    prepare(|| unsafe { put_call(client, key, value, None, options) })
+}
+
+/// Writes one key if its last write was at `mod_revision`; 0 means that the key must not exist. `options` must have no condition. Otherwise like
+/// `ks_put`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_put_if(
+    client: *mut ks_client,
+    key: ks_bytes,
+    value: ks_bytes,
+    mod_revision: i64,
+    options: *const ks_put_options,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { put_call(client, key, value, Some(mod_revision), options) })
+}
+
+/// # Safety
+/// The pointers are valid.
+unsafe fn put_call(
+    client: *mut ks_client,
+    key: ks_bytes,
+    value: ks_bytes,
+    mod_revision: Option<i64>,
+    given: *const ks_put_options,
+) -> Result<facade::Call<facade::PutResult>> {
+    let client = handles::get(client)?;
+    // SAFETY: the caller promises it.
+    unsafe {
+        let given = options(given)?;
         let condition = arguments::condition(
-            revision,
+            expected_revision(mod_revision, given.if_mod_revision)?,
             given.if_value.optional()?,
             given.if_missing.is_set(),
             given.if_present.is_set(),
@@ -264,7 +290,20 @@ pub unsafe extern "C" fn ks_put(
             None => client.put(put),
             Some(condition) => client.put_if(put, condition),
         })
-    })
+    }
+}
+
+/// The revision that a call compares with: its argument, or the option unless that is 0.
+fn expected_revision(argument: Option<i64>, option: i64) -> Result<Option<i64>> {
+    let revision = match (argument, option) {
+        (argument, 0) => argument,
+        (None, option) => Some(option),
+        (Some(_), _) => {
+            let text = "give the revision as an argument or as if_mod_revision, not both";
+            return Err(Error::invalid(text));
+        }
+    };
+    Ok(revision.map(arguments::natural).transpose()?)
 }
 
 /// The options of a deletion. What is 0 has its default.
@@ -275,7 +314,7 @@ pub struct ks_delete_options {
     pub size: usize,
     /// The result has the deleted keys.
     pub prev_kv: flag,
-    /// Deletes only if the last write to the key was at this revision. Needs a single key.
+    /// Deletes only if the last write to the key was at this revision. Needs a single key. 0 is no condition: see `ks_delete_if`.
     pub if_mod_revision: i64,
     /// Deletes only if the key has this value. Not compared if NULL. Needs a single key.
     pub if_value: ks_bytes,
@@ -296,17 +335,43 @@ pub unsafe extern "C" fn ks_delete(
     options: *const ks_delete_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let client = handles::get(client)?;
-        let given = crate::arguments::options(options)?;
-        let revision = Some(arguments::natural(given.if_mod_revision)?).filter(|&it| it != 0);
+    prepare(|| unsafe { delete_call(client, keys, None, options) })
+}
+
+/// Deletes one key if its last write was at `mod_revision`; with 0 it never deletes anything. `options` must have no condition. Otherwise like
+/// `ks_delete`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_delete_if(
+    client: *mut ks_client,
+    keys: ks_keys,
+    mod_revision: i64,
+    options: *const ks_delete_options,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { delete_call(client, keys, Some(mod_revision), options) })
+}
+
+/// # Safety
+/// The pointers are valid.
+unsafe fn delete_call(
+    client: *mut ks_client,
+    keys: ks_keys,
+    mod_revision: Option<i64>,
+    given: *const ks_delete_options,
+) -> Result<facade::Call<facade::DeleteResult>> {
+    let client = handles::get(client)?;
+    // SAFETY: the caller promises it.
+    unsafe {
+        let given = options(given)?;
+        let revision = expected_revision(mod_revision, given.if_mod_revision)?;
         let condition = arguments::condition(revision, given.if_value.optional()?, false, false)?;
-        let delete = arguments::delete(keys.read()?, given.prev_kv.is_set(), condition.as_ref())?;
+        let keys = keys.read_explicit()?;
+        let delete = arguments::delete(keys, given.prev_kv.is_set(), condition.as_ref())?;
         Ok(match condition {
             None => client.delete(delete),
             Some(condition) => client.delete_if(delete, condition),
         })
-    })
+    }
 }
 
 /// Drops the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use keystead_facade as facade;
 use keystead_facade::{Bytes, Client, Result, Session, arguments};
 
-use crate::arguments::{Options, flag, ks_bytes, options, time};
+use crate::arguments::{NO_LEASE, Options, flag, ks_bytes, options, time};
 use crate::call::{in_background, ks_call, prepare};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
@@ -303,7 +303,7 @@ pub extern "C" fn ks_unlock(guard: *mut ks_guard) -> *mut ks_call {
 /// A number that is higher for each later holder. Pass it to other systems, which refuse lower ones. 0 if there is no such guard.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_fencing_token(guard: *mut ks_guard) -> i64 {
-    handles::get(guard).map_or(0, |guard| guard.fencing_token())
+    handles::with(guard, |guard| guard.fencing_token()).unwrap_or(0)
 }
 
 /// The key that stands for the lock. NULL, with an error, if there is no such guard.
@@ -320,22 +320,22 @@ pub unsafe extern "C" fn ks_guard_key(
     unsafe { now(error, std::ptr::null_mut(), key) }
 }
 
-/// The lease that the key is attached to. 0 if there is no such guard.
+/// The lease that the key is attached to. -1 if there is no such guard, which every call refuses as a lease.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_lease(guard: *mut ks_guard) -> i64 {
-    handles::get(guard).map_or(0, |guard| guard.lease())
+    handles::with(guard, |guard| guard.lease()).unwrap_or(NO_LEASE)
 }
 
 /// Whether the lock is held, judged by the local clock. Sends nothing.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_state(guard: *mut ks_guard) -> ks_state {
-    state_of(handles::get(guard).map(|guard| guard.state())).into()
+    state_of(handles::with(guard, |guard| guard.state())).into()
 }
 
 /// Why the lock was lost. Sends nothing.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_loss(guard: *mut ks_guard) -> ks_loss {
-    state_of(handles::get(guard).map(|guard| guard.state())).into()
+    state_of(handles::with(guard, |guard| guard.state())).into()
 }
 
 /// Returns true if the lock is held, judged by the local clock; otherwise false, with an error that names the reason. Sends nothing.

@@ -11,7 +11,7 @@ use crate::arguments::ks_bytes;
 use crate::error::caught;
 use crate::handles;
 
-/// The results that were not freed, by address. So freeing one twice does nothing.
+/// The results that were not freed, by address.
 static RESULTS: OnePerProcess<Mutex<HashMap<usize, Bump>>> = OnePerProcess::new();
 
 /// The memory of a result that is being built.
@@ -60,7 +60,8 @@ pub(crate) fn result<T: Copy>(build: impl FnOnce(&Arena) -> T) -> *mut T {
 /// background and at once for all its users: a lock is released, a session's keys are deleted, and calls that wait for a change return. A
 /// client's connections stay while others use them.
 ///
-/// Returns false if there is nothing to free: for NULL, for what was freed before, and in a forked child for what belongs to its parent.
+/// Returns false if there is nothing to free: for NULL, for a handle that was freed before, and in a forked child for what belongs to its
+/// parent. Free a result or an error only once: a later one may have the same address.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_free(what: *mut c_void) -> bool {
     let free = || {

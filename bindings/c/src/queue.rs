@@ -75,7 +75,7 @@ pub unsafe extern "C" fn ks_queue_new(error: *mut *mut ks_error) -> *mut ks_queu
 /// queue was freed.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_queue_descriptor(queue: *mut ks_queue) -> c_int {
-    handles::get(queue).map_or(-1, |queue| queue.completions().descriptor())
+    handles::with(queue, |queue| queue.completions().descriptor()).unwrap_or(-1)
 }
 
 /// Takes the next result, without waiting. Returns false if there is none.

@@ -232,7 +232,5 @@ pub extern "C" fn ks_resolver_sync(resolver: *mut ks_resolver) -> *mut ks_call {
 /// Closes the resolver. Its handle must still be freed. Returns false if there is no such resolver.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_resolver_close(resolver: *mut ks_resolver) -> bool {
-    handles::get(resolver)
-        .map(|resolver| resolver.close())
-        .is_ok()
+    handles::with(resolver, |resolver| resolver.close()).is_ok()
 }

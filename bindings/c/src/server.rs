@@ -80,7 +80,7 @@ pub unsafe extern "C" fn ks_server_endpoint(
 /// The server's process id, for signals. 0 if it does not run.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_server_pid(server: *mut ks_server) -> i64 {
-    let pid = handles::get(server).ok().and_then(|server| server.pid());
+    let pid = handles::with(server, |server| server.pid()).ok().flatten();
     pid.map_or(0, i64::from)
 }
 

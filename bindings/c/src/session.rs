@@ -3,7 +3,7 @@
 use keystead_facade as facade;
 use keystead_facade::{ErrorKind, Loss, Result, SessionState, arguments};
 
-use crate::arguments::{ks_bytes, ms, time};
+use crate::arguments::{NO_LEASE, ks_bytes, ms, time};
 use crate::call::{in_background, ks_call, prepare};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
@@ -90,34 +90,34 @@ pub extern "C" fn ks_session_open(client: *mut ks_client, ttl_ms: i64) -> *mut k
     })
 }
 
-/// The id of the session's lease. 0 if there is no such session.
+/// The id of the session's lease. -1 if there is no such session, which every call refuses as a lease.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_lease(session: *mut ks_session) -> i64 {
-    handles::get(session).map_or(0, |session| session.lease())
+    handles::with(session, |session| session.lease()).unwrap_or(NO_LEASE)
 }
 
 /// The lifetime that the server granted. 0 if there is no such session.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_ttl_ms(session: *mut ks_session) -> i64 {
-    handles::get(session).map_or(0, |session| ms(session.ttl()))
+    handles::with(session, |session| ms(session.ttl())).unwrap_or(0)
 }
 
 /// How long the lease stays valid if no further renewal succeeds.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_remaining_ms(session: *mut ks_session) -> i64 {
-    handles::get(session).map_or(0, |session| ms(session.remaining()))
+    handles::with(session, |session| ms(session.remaining())).unwrap_or(0)
 }
 
 /// The session's state. Sends nothing.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_state(session: *mut ks_session) -> ks_state {
-    state_of(handles::get(session).map(|session| session.state())).into()
+    state_of(handles::with(session, |session| session.state())).into()
 }
 
 /// Why the session was lost. Sends nothing.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_loss(session: *mut ks_session) -> ks_loss {
-    state_of(handles::get(session).map(|session| session.state())).into()
+    state_of(handles::with(session, |session| session.state())).into()
 }
 
 /// Waits until the session is lost. Result: an `int64_t` with a `ks_loss`.

@@ -135,7 +135,7 @@ pub unsafe extern "C" fn ks_stm_put(
     unsafe {
         now(error, false, || {
             let put = Put::new(arguments::one_key(key.read()?)?, value.read()?);
-            let lease = arguments::natural(lease)?;
+            let lease = crate::arguments::lease(lease)?;
             handles::get(run)?.put(Put { lease, ..put }).map(|()| true)
         })
     }

@@ -158,7 +158,7 @@ unsafe fn op(given: &ks_op, depth: usize) -> Result<TxnOp> {
             }
             ks_op_kind::Get => TxnOp::Range(range(given.keys, given.range_options)?),
             ks_op_kind::Delete => {
-                let keys = given.keys.read()?;
+                let keys = given.keys.read_explicit()?;
                 TxnOp::Delete(arguments::delete(keys, given.prev_kv.is_set(), None)?)
             }
             ks_op_kind::Txn => TxnOp::Txn(txn(&read(given.txn)?, depth + 1)?),

@@ -122,9 +122,7 @@ pub extern "C" fn ks_watch_next(watcher: *mut ks_watcher, max: usize) -> *mut ks
 /// Ends the watch and drops the notices that were not read. Its handle must still be freed. Returns false if there is no such watch.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_watch_cancel(watcher: *mut ks_watcher) -> bool {
-    handles::get(watcher)
-        .map(|watcher| watcher.cancel())
-        .is_ok()
+    handles::with(watcher, |watcher| watcher.cancel()).is_ok()
 }
 
 /// How far a watch or a cache is behind the server.

@@ -24,6 +24,8 @@ fn functions(text: &str) -> BTreeSet<&str> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"_(".contains(c));
     let calls = words.flat_map(|word| word.split_inclusive('('));
     let names = calls.filter_map(|call| call.strip_suffix('('));
+    // The typed waits are generated from the other functions.
+    let names = names.filter(|name| !name.starts_with("ks_wait_"));
     names.filter(|name| name.starts_with("ks_")).collect()
 }
 
@@ -91,12 +93,14 @@ fn every_scenario_runs() {
 }
 
 /// What programs in C++ call directly, or have other means for.
-const ONLY_IN_C: [&str; 11] = [
+const ONLY_IN_C: [&str; 13] = [
     "ks_text",
     "ks_key",
     "ks_prefix",
     "ks_from_key",
     "ks_between",
+    "ks_put_if",
+    "ks_set_log",
     "ks_submit",
     "ks_queue_new",
     "ks_queue_descriptor",
@@ -108,7 +112,9 @@ const ONLY_IN_C: [&str; 11] = [
 #[test]
 fn every_function_has_a_method_in_cpp() {
     let files = fs::read_dir(here("include/keystead")).expect("it is a directory");
-    let files = files.map(|file| read(file.expect("it can be listed").path()));
+    let files = files.map(|file| file.expect("it can be listed").path());
+    let files = files.filter(|file| file.extension() == Some("hpp".as_ref()));
+    let files = files.map(read);
     let cpp = files.collect::<Vec<String>>().join("\n");
     let used: BTreeSet<&str> = cpp
         .split(|c: char| !c.is_ascii_alphanumeric() && c != '_')

@@ -117,8 +117,8 @@ static ks_call *random_call(void) {
     case 4: return ks_get(any(), bytes());
     case 5: return ks_range(any(), keys(), range_options());
     case 6: return ks_scan_next(any());
-    case 7: return ks_put(any(), bytes(), bytes(), ANY(ks_put_options));
-    case 8: return ks_delete(any(), keys(), ANY(ks_delete_options));
+    case 7: return chance(2) ? ks_put(any(), bytes(), bytes(), ANY(ks_put_options)) : ks_put_if(any(), bytes(), bytes(), integer(), ANY(ks_put_options));
+    case 8: return chance(2) ? ks_delete(any(), keys(), ANY(ks_delete_options)) : ks_delete_if(any(), keys(), integer(), ANY(ks_delete_options));
     case 9: return ks_compact(any(), integer(), chance(2));
     case 10: return ks_txn_run(any(), txn());
     case 11: return ks_update_read(any());
@@ -208,10 +208,14 @@ static void *next_of(ks_queue *queue) {
     return completion.result;
 }
 
+static void ignore_record(void *user, ks_log_level level, const char *message) {
+    (void)user, (void)level, (void)message;
+}
+
 /* Calls a function that returns at once. */
 static void *random_result(void) {
     ks_server_options no_program = {.size = chance(2) * sizeof no_program, .binary = "/nothing"};
-    switch (chance(44)) {
+    switch (chance(45)) {
     case 0: return ks_namespace(any(), bytes(), &error);
     case 1: return ks_with_options(any(), ANY(ks_call_options), &error);
     case 2: return ks_endpoints(any(), &error);
@@ -255,6 +259,7 @@ static void *random_result(void) {
     case 40: return ks_server_endpoint(any(), &error);
     case 41: return ks_server_pid(any()), NULL;
     case 42: return ks_server_stop(any(), &error), ks_server_kill(any(), &error), ks_server_restart(any(), &error), NULL;
+    case 43: return ks_set_log(chance(2) ? ignore_record : NULL, NULL, small(), &error), NULL;
     default: return ks_cancel(any()), NULL;
     }
 }

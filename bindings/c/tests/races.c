@@ -1,7 +1,6 @@
 /* What happens at once: calls that are cancelled while they end, servers that go away, and thousands of objects. */
 #include "test.h"
 
-#include <arpa/inet.h>
 #include <dirent.h>
 #include <poll.h>
 #include <pthread.h>
@@ -82,15 +81,6 @@ static void a_wait_can_be_cancelled_by_another_thread(void) {
     fails(KS_ERROR_KIND_INTERRUPTED, call);
     check(pthread_join(thread, &cancelled) == 0 && cancelled != NULL);
     ok(ks_barrier_release(client, ks_text("closed")));
-}
-
-static int free_port(void) {
-    struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    socklen_t len = sizeof any;
-    int listener = socket(AF_INET, SOCK_STREAM, 0);
-    check(bind(listener, (struct sockaddr *)&any, len) == 0 && getsockname(listener, (struct sockaddr *)&any, &len) == 0);
-    close(listener);
-    return ntohs(any.sin_port);
 }
 
 static void *kill_soon(void *member) {
@@ -205,23 +195,15 @@ static void thousands_of_objects_leave_nothing(void) {
     check((uintptr_t)next >> 32 < 10 * AT_ONCE);
 }
 
-#define RUN(test)                                        \
-    do {                                                 \
-        double began = seconds();                        \
-        test();                                          \
-        printf("%5.1f s  %s\n", seconds() - began, #test); \
-        fflush(stdout);                                  \
-    } while (0)
-
 int main(void) {
     ks_server *server = ks_server_start(NULL, &error);
     check(server != NULL);
     snprintf(endpoint, sizeof endpoint, "%s", ((ks_bytes *)keep(ks_server_endpoint(server, &error)))->data);
     client = connect_below(endpoint, "");
-    RUN(a_cancelled_call_has_no_callback_and_every_other_has_one);
-    RUN(a_wait_can_be_cancelled_by_another_thread);
-    RUN(thousands_of_objects_leave_nothing);
-    RUN(a_server_that_goes_away_gives_an_error);
+    RUN_TEST(a_cancelled_call_has_no_callback_and_every_other_has_one);
+    RUN_TEST(a_wait_can_be_cancelled_by_another_thread);
+    RUN_TEST(thousands_of_objects_leave_nothing);
+    RUN_TEST(a_server_that_goes_away_gives_an_error);
     free_all();
     ks_free(server);
 }

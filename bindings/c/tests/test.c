@@ -1,5 +1,6 @@
 #include "test.h"
 
+#include <arpa/inet.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -64,6 +65,15 @@ double seconds(void) {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
+int free_port(void) {
+    struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    socklen_t len = sizeof any;
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    check(bind(listener, (struct sockaddr *)&any, len) == 0 && getsockname(listener, (struct sockaddr *)&any, &len) == 0);
+    close(listener);
+    return ntohs(any.sin_port);
 }
 
 static pid_t parent;

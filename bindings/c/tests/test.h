@@ -17,6 +17,15 @@
 /* Runs a call that must fail with this kind of error, which is then in `failure`. */
 #define fails(expected, call) (check(keep(ks_wait(call, LIMIT_MS, &error)) == NULL), check(failed_with(expected)))
 
+/* Runs a test and prints its name and time. */
+#define RUN_TEST(test)                                     \
+    do {                                                   \
+        double began = seconds();                          \
+        test();                                            \
+        printf("%5.1f s  %s\n", seconds() - began, #test); \
+        fflush(stdout);                                    \
+    } while (0)
+
 /* Options of any type: OPTIONS(ks_put_options, .lease = lease). */
 #define OPTIONS(type, ...) (&(type){.size = sizeof(type), __VA_ARGS__})
 
@@ -44,5 +53,6 @@ bool same(ks_bytes bytes, const char *text);
 /* The number that a call returned. */
 int64_t number(const void *result);
 double seconds(void);
+int free_port(void);
 
 #endif

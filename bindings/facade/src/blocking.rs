@@ -5,12 +5,14 @@
 //! thread instead. A client has this runtime only while it makes many requests, because a server that stops or pings would otherwise wait for
 //! an answer of the second connection.
 
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
+use std::task::Poll;
 use std::time::Duration;
 
 use keystead_client::locks::Mutex;
-use tokio::runtime::{Builder, Runtime as Tokio};
+use tokio::runtime::{Builder, Handle, Runtime as Tokio};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
@@ -18,13 +20,15 @@ use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
 use crate::patience::Patience;
 use crate::runtime::{Inbox, WaitingThread, block_signals};
-use crate::task::{Value, Work};
+use crate::task::{Op, Value, Work};
 
 /// A client's first blocking requests run on the I/O thread, so a client that makes only a few needs no second connection. After two threads
 /// have made requests at the same time, the next ones run there too, because requests of several threads cost less CPU together.
 const FIRST_REQUESTS: u32 = 16;
 /// The second connection is closed after one or two of these intervals without a request.
 const IDLE_CHECK: Duration = Duration::from_millis(250);
+/// How often a thread that runs its request checks whether the process exits. The exit waits for it for a second.
+const END_CHECK: Duration = Duration::from_millis(500);
 
 /// The small runtime of one client.
 pub(crate) struct BlockingRuntime(Mutex<Shared>);
@@ -60,6 +64,10 @@ impl Default for BlockingRuntime {
 impl BlockingRuntime {
     /// Takes the runtime for one request. `None` if the request must run on the I/O thread.
     pub(crate) fn take(self: &Arc<Self>, inbox: &Inbox) -> Option<SmallRuntime> {
+        // tokio needs its thread-local data, which are destroyed before exit handlers and static destructors run.
+        if Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed()) {
+            return None;
+        }
         let mut shared = self.0.lock();
         if matches!(shared.state, State::Busy) {
             shared.on_io_thread = FIRST_REQUESTS;
@@ -172,7 +180,7 @@ impl SmallRuntime {
             Err(error) => return Ok((self, Err(error))),
         };
         let result = loop {
-            if let Some(result) = running.run_for(patience.tick()) {
+            if let Some(result) = running.run_for(patience.tick().min(END_CHECK), &patience.op) {
                 break result;
             }
             // The check may fork. In the child, the request belongs to the parent.
@@ -214,8 +222,11 @@ struct Running {
 
 impl Running {
     /// `None` if the request has not ended after `tick`.
-    fn run_for(&mut self, tick: Duration) -> Option<Result<Value>> {
-        let work = &mut self.work;
+    fn run_for(&mut self, tick: Duration, op: &Op) -> Option<Result<Value>> {
+        let work = poll_fn(|context| match op.poll_cancelled(context) {
+            Poll::Ready(()) => Poll::Ready(Err(Error::interrupted())),
+            Poll::Pending => self.work.as_mut().poll(context),
+        });
         let tick = async { timeout(tick, work).await.ok() };
         catch_unwind(AssertUnwindSafe(|| self.runtime.block_on(tick)))
             .unwrap_or_else(|_| Some(Err(Error::panicked())))

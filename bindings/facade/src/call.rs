@@ -79,8 +79,17 @@ impl<T: Send + 'static> Call<T> {
     /// been applied. `Forked`: `interrupted` forked, and this is the child process.
     pub fn wait(self, limit: Option<Duration>, mut interrupted: impl FnMut() -> bool) -> Result<T> {
         let call = self.0.take().ok_or_else(Error::forked)?;
-        call.wait(Patience::new(limit, &mut interrupted))
+        call.wait(Patience::new(limit, Op::default(), Some(&mut interrupted)))
             .map(restore)
+    }
+
+    /// Like [`Call::wait`], but the thread sleeps until the call ends, `limit` passes or another thread cancels `op`.
+    ///
+    /// # Errors
+    /// As for [`Call::wait`]. `Interrupted`: `op` was cancelled.
+    pub fn wait_unless_cancelled(self, limit: Option<Duration>, op: Op) -> Result<T> {
+        let call = self.0.take().ok_or_else(Error::forked)?;
+        call.wait(Patience::new(limit, op, None)).map(restore)
     }
 
     /// Starts the call. `completions` receives what `settled` makes of its result, unless the call is cancelled first. `settled` runs on the
@@ -227,6 +236,24 @@ mod tests {
             } else {
                 assert!(matches!(answer, Ok(())));
             }
+        }
+    }
+
+    #[test]
+    fn a_cancellation_wakes_the_thread_that_waits() {
+        for here in [false, true] {
+            let op = Op::default();
+            let cancelled = op.clone();
+            let work = async move {
+                thread::spawn(move || cancelled.cancel());
+                pending::<Result<()>>().await
+            };
+            let call = match here {
+                true => request_of_this_thread(work),
+                false => Call::new(work),
+            };
+            let answer = call.wait_unless_cancelled(Some(Duration::from_secs(60)), op);
+            assert_eq!(kind(answer), ErrorKind::Interrupted);
         }
     }
 

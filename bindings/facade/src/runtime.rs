@@ -89,14 +89,6 @@ pub fn shut_down_at_exit() {
     });
 }
 
-/// Makes the end of the runtime wait for this thread, for a second at most.
-///
-/// # Errors
-/// `Closed`: the runtime has ended.
-pub fn delay_end() -> Result<WaitingThread> {
-    current()?.waiting_thread()
-}
-
 /// The runtime of this process. Starts it if necessary; a forked child starts its own.
 pub(crate) fn current() -> Result<Arc<Inbox>> {
     if ENDED.load(Ordering::Relaxed) {
@@ -138,8 +130,8 @@ struct Submitted {
     ended: bool,
 }
 
-/// Counts a thread that runs its request itself, or a function of the program, until it is dropped.
-pub struct WaitingThread(Arc<Inbox>);
+/// Counts a thread that runs its request itself, until it is dropped.
+pub(crate) struct WaitingThread(Arc<Inbox>);
 
 impl Drop for WaitingThread {
     fn drop(&mut self) {

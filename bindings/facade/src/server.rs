@@ -381,7 +381,7 @@ fn says_ready(ready: &UnixDatagram) -> bool {
 #[derive(Debug)]
 struct Process {
     /// Closes a forked child's copy of the standard input, which would keep the member running.
-    _stdin: Option<RegisteredDescriptor>,
+    stdin: Option<RegisteredDescriptor>,
     child: Child,
 }
 
@@ -389,7 +389,7 @@ impl Process {
     fn start(command: &mut Command) -> io::Result<Process> {
         let child = command.spawn()?;
         Ok(Process {
-            _stdin: child.stdin.as_ref().map(RegisteredDescriptor::new),
+            stdin: child.stdin.as_ref().map(RegisteredDescriptor::new),
             child,
         })
     }
@@ -409,6 +409,8 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        // `wait` closes the standard input, and the program may then reuse its number.
+        self.stdin = None;
         // Both fail only if the process has ended.
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -52,8 +52,7 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
-        this.op.0.waker.register(context.waker());
-        if this.op.is_cancelled() {
+        if this.op.poll_cancelled(context).is_ready() {
             this.settle = None;
             return Poll::Ready(None);
         }
@@ -94,7 +93,12 @@ impl Op {
         self.0.waker.wake();
     }
 
-    fn is_cancelled(&self) -> bool {
-        self.0.wanted.load(Ordering::Acquire)
+    /// Ready once the call was cancelled.
+    pub(crate) fn poll_cancelled(&self, context: &Context<'_>) -> Poll<()> {
+        self.0.waker.register(context.waker());
+        match self.0.wanted.load(Ordering::Acquire) {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        }
     }
 }

@@ -2,11 +2,10 @@
 //! types in each binding.
 
 use std::sync::Arc;
-use std::thread::{self, Thread};
-use std::time::Instant;
+use std::time::Duration;
 
 use keystead_client as client;
-use keystead_client::locks::Mutex;
+use keystead_client::locks::{Condvar, Mutex};
 
 use crate::bell::Bell;
 use crate::client::Client;
@@ -14,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
 use crate::patience::Patience;
 use crate::runtime::{self, Inbox};
-use crate::task::{Op, Value, Work, task};
+use crate::task::{Value, Work, task};
 
 /// A call that has not started.
 pub(crate) enum UntypedCall {
@@ -61,22 +60,15 @@ impl UntypedCall {
 }
 
 fn wait_for_io_thread(inbox: &Inbox, work: Work, mut patience: Patience<'_>) -> Result<Value> {
-    let waiter = Arc::new(Waiter {
-        result: Mutex::new(None),
-        thread: thread::current(),
-    });
-    let op = Op::default();
-    let settled = waiter.clone();
-    inbox.submit(task(work, op.clone(), move |result| settled.settle(result)))?;
+    let waiter = Arc::new(Waiter::default());
+    let reply = Reply(waiter.clone());
+    inbox.submit(task(work, patience.op.clone(), move |result| {
+        reply.send(result)
+    }))?;
     let here = ProcessLocal::new(());
     loop {
-        if let Some(result) = waiter.result.lock().take() {
+        if let Some(result) = waiter.wait(patience.tick()) {
             return result;
-        }
-        let (began, tick) = (Instant::now(), patience.tick());
-        thread::park_timeout(tick);
-        if began.elapsed() < tick {
-            continue;
         }
         let checked = patience.check();
         // If the check forked, no thread of the child would ever complete this call.
@@ -84,22 +76,44 @@ fn wait_for_io_thread(inbox: &Inbox, work: Work, mut patience: Patience<'_>) -> 
             return Err(Error::forked());
         }
         if let Err(error) = checked {
-            op.cancel();
+            patience.op.cancel();
             return Err(error);
         }
     }
 }
 
-/// A thread that is blocked until its call ends.
+/// A thread that is blocked until its call ends. It uses no thread-local data, which are gone while the thread exits.
+#[derive(Default)]
 struct Waiter {
     result: Mutex<Option<Result<Value>>>,
-    thread: Thread,
+    settled: Condvar,
 }
 
 impl Waiter {
-    fn settle(&self, result: Result<Value>) -> Option<Arc<Bell>> {
-        *self.result.lock() = Some(result);
-        self.thread.unpark();
+    /// `None` if the call has not ended after `limit`.
+    fn wait(&self, limit: Duration) -> Option<Result<Value>> {
+        let result = self.result.lock();
+        let is_running = |result: &mut Option<_>| result.is_none();
+        self.settled
+            .wait_while_for(result, is_running, limit)
+            .take()
+    }
+}
+
+/// Wakes the waiting thread when it is dropped. A cancelled call drops it without a result.
+struct Reply(Arc<Waiter>);
+
+impl Reply {
+    fn send(self, result: Result<Value>) -> Option<Arc<Bell>> {
+        *self.0.result.lock() = Some(result);
         None
+    }
+}
+
+impl Drop for Reply {
+    fn drop(&mut self) {
+        let interrupted = || Err(Error::interrupted());
+        self.0.result.lock().get_or_insert_with(interrupted);
+        self.0.settled.notify_one();
     }
 }

@@ -63,10 +63,10 @@ class CacheSubscription : public detail::Stream<BasicCacheSubscription, CacheNot
 public:
     using Stream::Stream;
 
-    /// Ends the subscription and drops what was not read.
+    /// Ends the subscription and drops what was not read. Another thread may be reading; its loop ends.
     void cancel() {
-        arrived_.clear();
         ks_subscription_cancel(handle_);
+        cancelled_.set();
     }
 };
 

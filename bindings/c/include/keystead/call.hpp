@@ -14,7 +14,51 @@
 
 namespace keystead {
 
+class JobRun;
+class Lock;
+
+/// A `std::optional` of something that its destructor releases. The compiler warns if it is not kept in a variable:
+///
+///     if (client.try_lock("report")) ...                      warns: the body would run without the lock
+///     if (const auto lock = client.try_lock("report")) ...    holds the lock in the body
+///     client.try_lock("report").has_value()                   only asks whether the lock was free
+template <class T>
+class [[nodiscard]] Attempt : public std::optional<T> {
+public:
+    using std::optional<T>::optional;
+
+    Attempt(std::optional<T>&& result) noexcept : std::optional<T>(std::move(result)) {}
+
+    explicit operator bool() const& noexcept { return this->has_value(); }
+
+    [[deprecated("it is released at the end of the condition; keep it in a variable")]]
+    explicit operator bool() const&& noexcept {
+        return this->has_value();
+    }
+
+    bool operator!() const noexcept { return !this->has_value(); }
+};
+
 namespace detail {
+
+template <class T>
+struct Awaited {
+    using Type = T;
+};
+
+template <>
+struct Awaited<std::optional<Lock>> {
+    using Type = Attempt<Lock>;
+};
+
+template <>
+struct Awaited<std::optional<JobRun>> {
+    using Type = Attempt<JobRun>;
+};
+
+/// What waiting for a `Call<T>` returns.
+template <class T>
+using Result = typename Awaited<T>::Type;
 
 /// Receives the result of a call that was started.
 struct Receiver {
@@ -73,7 +117,7 @@ public:
         return false;
     }
 
-    T await_resume() {
+    Result<T> await_resume() {
         if (error_ != nullptr) throw Error(error_);
         return read_(result_);
     }
@@ -106,7 +150,8 @@ public:
     /// Returns true if no callback will run. Otherwise one has run; if it is running on another thread, waits until it
     /// has returned. A write may have been applied already, or may still be applied.
     bool cancel() {
-        const bool cancelled = ks_cancel(std::exchange(call_, nullptr));
+        // Only the first cancellation of a handle succeeds, on whichever thread.
+        const bool cancelled = ks_cancel(call_);
         if (cancelled) delete receiver_;
         return cancelled;
     }
@@ -117,7 +162,7 @@ private:
     detail::Receiver* receiver_;
 };
 
-/// A request that was prepared but not sent. Run it once, in one of these ways:
+/// A request that was prepared but not sent. Run it once, on one thread, in one of these ways:
 ///
 ///     call.wait(5s);                      blocks
 ///     call.future();                      a std::future
@@ -132,10 +177,10 @@ public:
     Call(ks_call* call, T (*read)(void*)) : call_(call), read_(read) {}
 
     /// Waits for the result. The client's deadline ends the wait, but not that for a lock, a change or a loss.
-    T wait() { return wait_ms(-1); }
+    detail::Result<T> wait() { return wait_ms(-1); }
 
     /// Waits for the result, for this long at most. After that a write may have been applied; the error says so.
-    T wait(std::chrono::milliseconds limit) { return wait_ms(limit.count() < 0 ? 0 : limit.count()); }
+    detail::Result<T> wait(std::chrono::milliseconds limit) { return wait_ms(limit.count() < 0 ? 0 : limit.count()); }
 
     std::future<T> future() {
         const auto promise = std::make_shared<std::promise<T>>();

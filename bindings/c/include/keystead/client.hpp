@@ -118,7 +118,9 @@ public:
     /// `ErrorKind::CompareFailed`.
     Returns<Face, RemoveResult> remove(const Keys& keys, const RemoveOptions& options = {}) const {
         const ks_delete_options raw = options.raw();
-        return Face::run(ks_delete(handle_, keys.raw(), &raw), detail::record<detail::remove_result>);
+        const auto call = options.if_mod_revision.is_zero() ? ks_delete_if(handle_, keys.raw(), 0, &raw)
+                                                            : ks_delete(handle_, keys.raw(), &raw);
+        return Face::run(call, detail::record<detail::remove_result>);
     }
 
     Returns<Face, TxnResult> txn(const Txn& txn) const {

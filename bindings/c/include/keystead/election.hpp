@@ -24,7 +24,7 @@ public:
 
 /// The lead of an election, with the guarantees of a `Lock`. Its destructor resigns, and waits for that for a
 /// second at most.
-class Leadership : public detail::Owner<BasicLeadership, ks_unlock> {
+class [[nodiscard]] Leadership : public detail::Owner<BasicLeadership, ks_unlock> {
 public:
     using Owner::Owner;
 };

@@ -58,7 +58,7 @@ public:
 
 /// A run of a job, which this process has to itself. If it is destroyed before `finish`, as by an exception, the job
 /// counts as died.
-class JobRun : public detail::Owner<BasicJobRun> {
+class [[nodiscard]] JobRun : public detail::Owner<BasicJobRun> {
 public:
     using Owner::Owner;
 };

@@ -65,6 +65,20 @@ struct RangeResult {
     bool more = false;
 };
 
+/// A revision in a condition. It reads and assigns like a number, but knows whether it was set: 0 is a condition too.
+class ExpectedRevision {
+public:
+    constexpr ExpectedRevision() noexcept = default;
+    constexpr ExpectedRevision(std::int64_t revision) noexcept : revision_(revision), is_set_(true) {}
+
+    constexpr operator std::int64_t() const noexcept { return revision_; }
+    constexpr bool is_zero() const noexcept { return is_set_ && revision_ == 0; }
+
+private:
+    std::int64_t revision_ = 0;
+    bool is_set_ = false;
+};
+
 struct PutOptions {
     /// Attaches the key to this lease, which deletes it when it ends.
     std::int64_t lease = 0;
@@ -78,8 +92,8 @@ struct PutOptions {
     bool if_missing = false;
     /// Writes only if the key exists.
     bool if_present = false;
-    /// Writes only if the last write to the key was at this revision.
-    std::int64_t if_mod_revision = 0;
+    /// Writes only if the last write to the key was at this revision; 0 means that the key must not exist.
+    ExpectedRevision if_mod_revision{};
     /// Writes only if the key has this value.
     std::optional<std::string> if_value = std::nullopt;
 
@@ -90,7 +104,7 @@ struct PutOptions {
         raw.prev_kv = prev_kv;
         raw.ignore_value = ignore_value;
         raw.ignore_lease = ignore_lease;
-        raw.if_missing = if_missing;
+        raw.if_missing = if_missing || if_mod_revision.is_zero();
         raw.if_present = if_present;
         raw.if_mod_revision = if_mod_revision;
         raw.if_value = detail::optional_bytes(if_value);
@@ -114,7 +128,7 @@ struct RemoveOptions {
     /// The result has the deleted keys.
     bool prev_kv = false;
     /// Deletes only if the last write to the key was at this revision. Needs a single key.
-    std::int64_t if_mod_revision = 0;
+    ExpectedRevision if_mod_revision{};
     /// Deletes only if the key has this value. Needs a single key.
     std::optional<std::string> if_value = std::nullopt;
 

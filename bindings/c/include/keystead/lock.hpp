@@ -102,7 +102,7 @@ public:
 };
 
 /// A held lock or permit. Its destructor releases it, and waits for that for a second at most.
-class Lock : public detail::Owner<BasicLock, ks_unlock> {
+class [[nodiscard]] Lock : public detail::Owner<BasicLock, ks_unlock> {
 public:
     using Owner::Owner;
 };

@@ -8,10 +8,10 @@ namespace keystead {
 /// The face that waits for each call and returns its result.
 struct Blocking {
     template <class T>
-    using Returns = T;
+    using Returns = detail::Result<T>;
 
     template <class T>
-    static T run(ks_call* call, T (*read)(void*)) {
+    static Returns<T> run(ks_call* call, T (*read)(void*)) {
         return Call<T>(call, read).wait();
     }
 };

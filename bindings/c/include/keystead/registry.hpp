@@ -65,7 +65,7 @@ public:
 
 /// A registered endpoint. It is registered again by itself after its session was lost. Its destructor removes it from
 /// the registry.
-class Registration : public detail::Owner<BasicRegistration, ks_withdraw> {
+class [[nodiscard]] Registration : public detail::Owner<BasicRegistration, ks_withdraw> {
 public:
     using Owner::Owner;
 };

@@ -100,7 +100,7 @@ public:
 
 /// A lease that the client keeps alive. Its destructor ends it, which deletes the keys that are attached to it, and
 /// waits for that for a second at most.
-class Session : public detail::Owner<BasicSession, ks_session_close> {
+class [[nodiscard]] Session : public detail::Owner<BasicSession, ks_session_close> {
 public:
     using Owner::Owner;
 

@@ -4,6 +4,7 @@
 #include <keystead/object.hpp>
 
 #include <algorithm>
+#include <atomic>
 #include <deque>
 #include <iterator>
 
@@ -15,6 +16,24 @@ T pop(std::deque<T>& elements) {
     elements.pop_front();
     return first;
 }
+
+/// A flag that any thread may set. Unlike `std::atomic`, it moves with its object.
+class Flag {
+public:
+    Flag() = default;
+    Flag(Flag&& other) noexcept : set_(other.is_set()) {}
+
+    Flag& operator=(Flag&& other) noexcept {
+        set_ = other.is_set();
+        return *this;
+    }
+
+    void set() noexcept { set_ = true; }
+    bool is_set() const noexcept { return set_; }
+
+private:
+    std::atomic<bool> set_{false};
+};
 
 /// Iterates over what `next` of a `Source` returns, until that is nothing.
 template <class Source, class T>
@@ -70,6 +89,7 @@ public:
 
     /// Waits for the next elements and returns those that have arrived. Nothing after the end.
     std::optional<std::vector<T>> next_batch() {
+        if (cancelled_.is_set()) arrived_.clear();
         if (arrived_.empty()) return this->async().next_batch().wait();
         std::vector<T> batch(std::make_move_iterator(arrived_.begin()), std::make_move_iterator(arrived_.end()));
         arrived_.clear();
@@ -80,12 +100,13 @@ public:
     Iterator<Stream, T> end() { return {}; }
 
 protected:
-    /// What was not returned yet.
-    std::deque<T> arrived_;
+    /// Tells the reader to drop what it has not returned. Other threads must not touch the reader's buffers.
+    Flag cancelled_;
 
 private:
     template <class Wait>
     std::optional<T> take(Wait wait) {
+        if (cancelled_.is_set()) arrived_.clear();
         while (arrived_.empty()) {
             std::optional<std::vector<T>> batch = wait(this->async().next_batch());
             if (!batch) return std::nullopt;
@@ -93,6 +114,9 @@ private:
         }
         return pop(arrived_);
     }
+
+    /// What was not returned yet.
+    std::deque<T> arrived_;
 };
 
 }  // namespace keystead::detail

@@ -171,7 +171,7 @@ private:
 
 /// A running watch: an input range of `Notice`. It survives lost connections and misses nothing: what it cannot
 /// deliver, it tells. Its destructor ends it.
-class Watch : public detail::Stream<BasicWatch, Notice> {
+class [[nodiscard]] Watch : public detail::Stream<BasicWatch, Notice> {
 public:
     /// The single changes of a watch: an input range of `Event`.
     class Events {
@@ -196,15 +196,15 @@ public:
     /// `NoticeKind::Reset`.
     Events events() & { return Events(*this); }
 
-    /// Ends the watch and drops what was not read.
+    /// Ends the watch and drops what was not read. Another thread may be reading; its loop ends.
     void cancel() {
-        arrived_.clear();
-        events_.clear();
         ks_watch_cancel(handle_);
+        cancelled_.set();
     }
 
 private:
     std::optional<Event> next_event() {
+        if (cancelled_.is_set()) events_.clear();
         while (events_.empty()) {
             std::optional<Notice> notice = next();
             if (!notice) return std::nullopt;

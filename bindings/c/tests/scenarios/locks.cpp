@@ -124,7 +124,7 @@ SCENARIO(a_lock_says_who_holds_it_and_who_waits) {
 SCENARIO(a_wait_that_is_given_up_leaves_nothing_behind) {
     const auto queue = [&] { return other.range(prefix("x/")).count; };
     const Lock theirs = other.lock("x");
-    const Error failed = failure([&] { client.lock("x", within(50ms)); });
+    const Error failed = failure([&] { (void)client.lock("x", within(50ms)); });
     expect(failed.kind() == ErrorKind::LockTimeout && std::string(failed.what()) == "\"x\" was not free within 50ms");
     fails(ErrorKind::DeadlineExceeded, client.async().lock("x").wait(50ms));
     fails(ErrorKind::LockTimeout, client.lock("x", within(0ms)));
@@ -181,7 +181,7 @@ SCENARIO(a_semaphore_has_so_many_permits) {
     expect(second && !mine.try_acquire());
     fails(ErrorKind::LockTimeout, mine.acquire(within(50ms)));
     first.unlock();
-    mine.acquire();
+    (void)mine.acquire();
 }
 
 SCENARIO(an_election_has_one_leader) {
@@ -225,7 +225,7 @@ SCENARIO(a_candidate_whose_lease_ends_never_leads) {
     std::future<Lock> waiting = client.async().lock("x", options).future();
     until([&] { return other.range(prefix("x/")).count == 2; });
     other.revoke(session.lease());
-    const ErrorKind kind = failure([&] { waiting.get(); }).kind();
+    const ErrorKind kind = failure([&] { (void)waiting.get(); }).kind();
     expect(kind == ErrorKind::LeaseNotFound || kind == ErrorKind::LockLost);
 }
 

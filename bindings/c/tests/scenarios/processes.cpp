@@ -159,7 +159,7 @@ SCENARIO(an_exit_with_calls_under_way_is_clean) {
             if (!runs_destructors) std::exit(0);
         });
         child.join();
-        client.lock("x", options);
+        (void)client.lock("x", options);
     }
 }
 

@@ -1,0 +1,46 @@
+# The C and C++ client for FetchContent and add_subdirectory: link keystead::keystead or keystead::static. Cargo builds the library.
+cmake_minimum_required(VERSION 3.16)
+
+file(STRINGS bindings/c/include/keystead.h version REGEX "^#define KS_VERSION ")
+string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" version "${version}")
+project(keystead VERSION ${version} LANGUAGES C)
+
+set(KEYSTEAD_BUILT "" CACHE PATH "A directory with a libkeystead that cargo has built; then cargo does not run")
+
+if(KEYSTEAD_BUILT)
+    set(built "${KEYSTEAD_BUILT}")
+    add_custom_target(keystead_cargo)
+else()
+    find_program(KEYSTEAD_CARGO cargo HINTS "$ENV{HOME}/.cargo/bin")
+    if(NOT KEYSTEAD_CARGO)
+        message(FATAL_ERROR "Keystead's client is written in Rust, but cargo is missing: install it from https://rustup.rs")
+    endif()
+    set(built "${PROJECT_BINARY_DIR}/cargo/dist")
+    # It runs in every build, because only cargo knows whether the library is fresh.
+    add_custom_target(keystead_cargo
+        COMMAND "${KEYSTEAD_CARGO}" build --locked --profile dist -p keystead-c --target-dir "${PROJECT_BINARY_DIR}/cargo"
+        BYPRODUCTS "${built}/libkeystead.so" "${built}/libkeystead.a"
+        WORKING_DIRECTORY "${PROJECT_SOURCE_DIR}"
+        USES_TERMINAL VERBATIM)
+endif()
+
+set(shared "${PROJECT_BINARY_DIR}/libkeystead.so.${PROJECT_VERSION_MAJOR}")
+add_custom_command(OUTPUT "${shared}"
+    COMMAND "${CMAKE_STRIP}" --strip-unneeded -o "${shared}" "${built}/libkeystead.so"
+    DEPENDS "${built}/libkeystead.so"
+    VERBATIM)
+add_custom_target(keystead_shared DEPENDS "${shared}")
+
+set(static "${PROJECT_BINARY_DIR}/libkeystead.a")
+add_custom_command(OUTPUT "${static}"
+    COMMAND "${PROJECT_SOURCE_DIR}/bindings/c/packaging/seal" "${built}/libkeystead.a" "${static}"
+    DEPENDS "${built}/libkeystead.a"
+    VERBATIM)
+add_custom_target(keystead_static DEPENDS "${static}")
+
+include(bindings/c/packaging/keystead-targets.cmake)
+_keystead_add_targets("${PROJECT_SOURCE_DIR}/bindings/c/include" "${shared}" "${static}" GLOBAL)
+add_dependencies(keystead_shared keystead_cargo)
+add_dependencies(keystead_static keystead_cargo)
+add_dependencies(keystead::keystead keystead_shared)
+add_dependencies(keystead::static keystead_static)

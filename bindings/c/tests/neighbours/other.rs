@@ -1,0 +1,6 @@
+//! Another Rust library in the same program.
+
+#[unsafe(no_mangle)]
+extern "C" fn catches_its_panic() -> bool {
+    std::panic::catch_unwind(|| std::panic::resume_unwind(Box::new(()))).is_err()
+}
