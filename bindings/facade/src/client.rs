@@ -105,6 +105,11 @@ impl Client {
         }))
     }
 
+    /// The prefix that the server sees before this client's keys.
+    pub fn key_prefix(&self) -> Vec<u8> {
+        [&self.0.origin.options.namespace[..], &self.0.namespace[..]].concat()
+    }
+
     /// The client's call options.
     pub fn call_options(&self) -> CallOptions {
         self.0.call

@@ -42,6 +42,11 @@ impl<C> Completions<C> {
         std::mem::take(&mut *self.settled.lock())
     }
 
+    /// Makes the descriptor readable without a result.
+    pub fn wake(&self) {
+        self.bell.ring();
+    }
+
     /// Adds a result. Returns the bell if the queue was empty, which means that the caller must ring it.
     pub(crate) fn push(&self, settled: C) -> Option<Arc<Bell>> {
         let mut queue = self.settled.lock();

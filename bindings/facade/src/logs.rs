@@ -3,6 +3,8 @@
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write};
+use std::io;
+use std::os::fd::{AsFd as _, AsRawFd as _, RawFd};
 use std::sync::Once;
 use std::time::SystemTime;
 
@@ -13,6 +15,7 @@ use tracing::span::{Attributes, Id, Record as SpanRecord};
 use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 
+use crate::bell::Bell;
 use crate::fork::OnePerProcess;
 
 /// The queue's limit. Connections that open and close log a few records a second, so this lasts for minutes.
@@ -60,6 +63,8 @@ struct Queue {
     records: VecDeque<LogRecord>,
     lost: u64,
     ended: bool,
+    /// Exists once [`descriptor`] was called.
+    bell: Option<Bell>,
 }
 
 /// Starts to collect the client's log records for [`next`]. Calling it again does nothing. If the process already has a global `tracing`
@@ -77,6 +82,30 @@ pub fn next() -> Option<LogRecord> {
         let nothing_yet = |queue: &mut Queue| queue.records.is_empty() && !queue.ended;
         let queue = waiting.queue.lock();
         let mut queue = waiting.changed.wait_while(queue, nothing_yet);
+        queue.records.pop_front()
+    })
+}
+
+/// A descriptor for event loops, which cannot block in [`next`]. It is readable from the next record on, until [`try_next`] has returned
+/// `None`. It stays open as long as the process runs. Never read from it.
+///
+/// # Errors
+/// The process has no free file descriptor.
+pub fn descriptor() -> io::Result<RawFd> {
+    WAITING.with(|waiting| {
+        let mut queue = waiting.queue.lock();
+        let bell = queue.bell.take().map_or_else(Bell::new, Ok)?;
+        Ok(queue.bell.insert(bell).as_fd().as_raw_fd())
+    })
+}
+
+/// Returns a record if there is one, without blocking.
+pub fn try_next() -> Option<LogRecord> {
+    WAITING.with(|waiting| {
+        let mut queue = waiting.queue.lock();
+        if let (true, Some(bell)) = (queue.records.is_empty(), &queue.bell) {
+            bell.hush();
+        }
         queue.records.pop_front()
     })
 }
@@ -101,6 +130,9 @@ fn put(record: LogRecord) {
             lost_before,
             ..record
         });
+        if let Some(bell) = &queue.bell {
+            bell.ring();
+        }
         drop(queue);
         waiting.changed.notify_one();
     });
