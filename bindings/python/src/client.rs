@@ -106,6 +106,12 @@ impl Client {
         self.0.endpoints().to_vec()
     }
 
+    /// Equal for clients that see the same keys: the endpoints and the namespace.
+    #[getter]
+    fn key_space(&self) -> (String, Vec<u8>) {
+        (self.0.endpoints().join(","), self.0.key_prefix())
+    }
+
     #[getter]
     fn deadline(&self) -> f64 {
         self.0.call_options().deadline.as_secs_f64()

@@ -93,6 +93,18 @@ mod _native {
             .map(super::logs::logged)
     }
 
+    /// Like `next_record`, but returns None instead of blocking.
+    #[pyfunction]
+    fn try_next_record() -> Option<super::logs::Logged> {
+        keystead_facade::logs::try_next().map(super::logs::logged)
+    }
+
+    /// The descriptor that is readable from the next record on, until `try_next_record` has returned None.
+    #[pyfunction]
+    fn records_fileno() -> PyResult<i32> {
+        Ok(keystead_facade::logs::descriptor()?)
+    }
+
     /// Ends the waiting in `next_record` for good.
     #[pyfunction]
     fn end_records() {

@@ -1,5 +1,5 @@
-//! Runs the calls of one asyncio event loop. A file descriptor wakes the loop, which then completes the futures of all finished calls on
-//! its own thread.
+//! Runs the calls of one event loop, of asyncio or of green threads. A file descriptor wakes the loop, which then completes the futures of
+//! all finished calls on its own thread.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -59,6 +59,11 @@ impl Loop {
         if let Some((_, op)) = given_up {
             op.cancel();
         }
+    }
+
+    /// Makes the descriptor readable without a result.
+    fn wake(&self) {
+        self.completions.wake();
     }
 
     /// Completes the futures of all finished calls. The event loop calls this when the descriptor is readable.

@@ -136,7 +136,7 @@ def test_an_exception_of_the_body_takes_precedence_over_a_failed_release(face, c
         raise ZeroDivisionError
     with pytest.raises(ZeroDivisionError), face.entered(client.lock("x")):
         raise ZeroDivisionError
-    assert other.try_lock("x") is not None
+    other.try_lock("x").unlock()
 
 
 async def test_a_body_is_cancelled_when_its_lock_is_lost(member, prefix, other):
@@ -167,7 +167,7 @@ async def test_a_body_is_cancelled_when_its_lock_is_lost(member, prefix, other):
         holder.cancel()
         with pytest.raises(asyncio.CancelledError):
             await holder
-        assert await client.try_lock("z") is not None
+        await (await client.try_lock("z")).unlock()
 
 
 async def test_a_cancelled_wait_leaves_nothing_behind(member, prefix, other):
@@ -346,7 +346,7 @@ def test_readers_share_what_writers_have_alone(face, client, other):
         theirs.read(timeout="50ms")
     with face.entered(rwlock.write(timeout=0)):
         pass
-    assert face.do(rwlock.try_write()) is not None
+    face.do(face.do(rwlock.try_write()).unlock())
 
 
 def test_a_semaphore_has_so_many_permits(face, client, other):
@@ -385,3 +385,55 @@ def test_an_item_goes_to_one_taker(face, client, other):
         face.do(queue.dequeue(timeout=0))
     face.do(queue.enqueue("3"))
     assert face.do(queue.dequeue(timeout=0)) == b"3"
+
+
+def test_a_lock_is_acquired_and_released(face, client, other):
+    lock = client.lock("x")
+    assert face.do(lock.acquire()) is True
+    assert other.try_lock("x") is None
+    face.do(lock.release())
+    with other.lock("x", timeout=0):
+        assert face.do(lock.acquire(blocking=False)) is False
+        assert face.do(lock.acquire(timeout="10ms")) is False
+        assert face.do(client.lock("x", timeout="10ms").acquire()) is False
+    with pytest.raises(RuntimeError, match="not acquired"):
+        lock.release()
+    with pytest.raises(ValueError, match="blocking=False"):
+        lock.acquire(blocking=False, timeout=1)
+    with pytest.raises(TypeError, match="timeout="):
+        lock.acquire("5s")
+    assert face.do(lock.acquire(timeout=-1))
+    other.delete(prefix="x/")
+    with pytest.raises(keystead.LockLost):
+        face.do(lock.release())
+
+
+async def test_a_lock_decorates_a_function(other):
+    def names(suffix):
+        return [lock.name + suffix for lock in other.locks()]
+
+    async def async_names(suffix):
+        return names(suffix)
+
+    def generator():
+        yield
+
+    assert other.lock("x")(names)(b"!") == await other.aio.lock("x")(async_names)(b"!") == [b"x!"]
+    assert other.locks() == []
+    for client, wrong in [(other, async_names), (other.aio, names), (other, generator)]:
+        with pytest.raises(TypeError):
+            client.lock("x")(wrong)
+
+
+def test_a_key_with_a_ttl_has_a_lease_of_its_own(face, client, other):
+    before = set(other.leases())
+    face.do(client.put("k", "v", ttl="10m", if_missing=True))
+    with pytest.raises(keystead.CompareFailed):
+        face.do(client.put("k", "w", ttl="10m", if_missing=True))
+    for wrong in [{"ttl": 0}, {"ttl": 60, "lease": 1}, {"ttl": 60, "if_mod_revision": -1}]:
+        with pytest.raises(ValueError):
+            client.put("k", "w", **wrong)
+    assert set(other.leases()) - before == {other.get("k").lease}
+    face.do(client.put("short", "v", ttl=3))
+    until(lambda: other.get("short") is None, "expiry")
+    assert other.get("k").value == b"v"

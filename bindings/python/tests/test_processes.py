@@ -233,6 +233,37 @@ def test_a_second_fork_closes_no_descriptor_that_the_child_opened(keystead_membe
     assert told == ["7"]
 
 
+def test_a_forked_child_opens_the_caches_and_resolvers_of_its_parent_again(keystead_member, prefix):
+    told = run(
+        """
+        import os, sys, keystead
+        from concurrent.futures import ThreadPoolExecutor
+        client = keystead.Client(sys.argv[1], namespace=sys.argv[2])
+        client.put("config/color", "green")
+        config, api, closed = client.cache(prefix="config/"), client.resolve("api"), client.cache(prefix="")
+        closed.close()
+        if (child := os.fork()) == 0:
+            with ThreadPoolExecutor(4) as pool:
+                print(*{kv.value.decode() for kv in pool.map(config.get, ["config/color"] * 4)})
+            with client.register("api", "10.0.0.1:80"):
+                print(api.changed([])[0].address)
+            config.reach(client.put("config/color", "red").revision)
+            print(config["config/color"].value.decode())
+            config.close()
+            try:
+                len(closed)
+            except keystead.Closed:
+                print("closed")
+            sys.exit()
+        assert os.waitpid(child, 0)[1] == 0
+        print(config.get("config/color", linearizable=True).value.decode())
+        """,
+        keystead_member.url,
+        prefix,
+    )
+    assert told == ["green", "10.0.0.1:80", "red", "closed", "red"]
+
+
 def test_a_spawned_worker_works(keystead_member, prefix, tmp_path):
     (tmp_path / "spawned.py").write_text(
         textwrap.dedent("""
@@ -335,7 +366,7 @@ def test_locks_and_sessions_are_released_at_exit(keystead_member, prefix):
     import keystead
 
     with keystead.Client(keystead_member.url, namespace=prefix) as client:
-        assert client.lock("x").lock(timeout=60) is not None
+        client.lock("x").lock(timeout=60).unlock()
         assert client.get("svc/10.0.0.1:80") is None
 
 
@@ -398,7 +429,7 @@ def test_other_threads_run_while_a_call_blocks(keystead_member, prefix):
         import sys, threading, time, keystead
         client = keystead.Client(sys.argv[1], namespace=sys.argv[2])
         held = client.lock("x").lock()
-        waiting = threading.Thread(target=lambda: client.lock("x").lock(timeout=60))
+        waiting = threading.Thread(target=lambda: client.lock("x").lock(timeout=60).unlock())
         waiting.start()
         counted = sum(1 for _ in range(100000))
         held.unlock()
@@ -496,6 +527,7 @@ def test_client_events_are_logged(keystead_member, prefix):
         registration = client.register("s", "10.0.0.1:1")
         client.revoke(client.get(registration.key).lease)
         until_told("a registration was lost")
+        registration.withdraw()
 
     log.setLevel("DEBUG")
     began = time.time()
@@ -511,7 +543,7 @@ def test_client_events_are_logged(keystead_member, prefix):
     child = os.fork()
     if child == 0:
         try:
-            lose(keystead.Client(url, namespace=prefix))
+            lose(client)
             os._exit(7)
         finally:
             os._exit(1)
@@ -558,7 +590,8 @@ def leftovers(rounds, member, prefix):
     over.
     """
     program = """
-        import asyncio, gc, os, sys, keystead
+        import asyncio, gc, os, sys, warnings, keystead
+        warnings.simplefilter("ignore", keystead.DroppedWarning)
         url, prefix, rounds = sys.argv[1], sys.argv[2], int(sys.argv[3])
         client = keystead.Client(url, namespace=prefix)
 

@@ -4,20 +4,19 @@ from collections.abc import Mapping
 
 from ._errors import KeysteadError
 from ._modes import Blocking, OnLoop, awaited
+from ._reopened import Reopened
 from ._values import Lag, cache_notice
 
 
-class CacheVerbs(Mapping):
+class CacheVerbs(Reopened, Mapping):
     """A copy of a key range in memory: a mapping from keys, `str` or `bytes`, to `KeyValue`.
 
     All keys are of one revision at any moment. Reading sends nothing and returns the keys as they were
     `lag().staleness` seconds ago. Call `sync()` to be sure that earlier writes are included.
 
-    As a context manager it closes at the end of the block. It also closes when it is garbage-collected.
+    As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
+    child, its first use waits until the keys are loaded again.
     """
-
-    def __init__(self, native):
-        self._native = native
 
     def __getitem__(self, key):
         if (found := self._native.get(key)) is None:
@@ -57,7 +56,7 @@ class CacheVerbs(Mapping):
         """Closes the cache and its subscriptions and frees the memory. Later calls raise `Closed`. Closing it again
         does nothing. Never blocks.
         """
-        self._native.close()
+        self._close()
 
     def __repr__(self):
         try:
@@ -79,7 +78,7 @@ class Cache(CacheVerbs, Blocking):
         """Reads one key from memory, or returns `default`. With `linearizable=True` the result includes every write
         that finished before this call, which takes one request to the server.
         """
-        found = self._native.get_linearizable(key).wait() if linearizable else self._native.get(key)
+        found = self._run(self._native.get_linearizable(key)) if linearizable else self._native.get(key)
         return default if found is None else found
 
     def __enter__(self):
@@ -142,7 +141,7 @@ class CacheSubscription(SubscriptionVerbs, Blocking):
         """
         if self._taken:
             return self._taken.pop()
-        return self._first(self._native.next_batch(1000, timeout).wait())
+        return self._first(self._run(self._native.next_batch(1000, timeout)))
 
     def __iter__(self):
         return self

@@ -1,14 +1,18 @@
 """The client, for threads and for asyncio. Both share their methods and the native core."""
 
+import contextlib
+import functools
 import json
 
 from . import _log, _native
+from ._blocks import Site
 from ._cache import AsyncCache, Cache
 from ._election import AsyncElection, Election
+from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
 from ._job import AsyncJob, Job
 from ._kv import KvVerbs
-from ._lock import AsyncGuard, AsyncLock, Guard, Lock, perhaps
+from ._lock import AsyncLock, Lock
 from ._modes import Blocking, OnLoop, awaited
 from ._operate import (
     AsyncAuth,
@@ -129,7 +133,7 @@ class ClientVerbs(KvVerbs):
         >>> async with client.session("10s") as session:
         ...     await session.put("workers/1", "deleted when this process exits")
         """
-        return self._open(self._native.session(ttl), self._Session)
+        return self._open(self._native.session(ttl), functools.partial(self._Session, place=Site().place))
 
     def lease(self, ttl):
         """Grants a lease of `ttl`, at least one second. The client does not renew it by itself.
@@ -153,7 +157,8 @@ class ClientVerbs(KvVerbs):
     # Locks, elections and recipes.
 
     def lock(self, name, *, timeout=None, ttl=None, session=None):
-        """A lock. Sends nothing until it is entered as a context manager, which returns a guard.
+        """A lock. Sends nothing until it is entered as a context manager, which returns a guard. It is also a
+        decorator, and has `acquire` and `release`.
 
         Raises `LockTimeout` if the lock is not free within `timeout`. The lock belongs to `session`, or to a session
         that the client shares between all locks with the same `ttl` (10 s by default). If the holder dies, the lock
@@ -167,7 +172,7 @@ class ClientVerbs(KvVerbs):
         """
         if timeout is not None:
             timeout = _native.seconds(timeout)
-        return self._Lock(self._native.lock(name, _native_of(session), ttl), timeout)
+        return self._Lock(self._native.lock(name, _native_of(session), ttl), self._native.key_space, timeout)
 
     def try_lock(self, name, *, ttl=None, session=None):
         """Takes a lock if it is free. Returns its guard, or None.
@@ -180,7 +185,7 @@ class ClientVerbs(KvVerbs):
         ...     async with guard:
         ...         await guard.put("report", "written by the lock holder")
         """
-        return self._run(self._native.lock(name, _native_of(session), ttl).try_lock(), perhaps(self._Guard))
+        return self.lock(name, ttl=ttl, session=session).try_lock()
 
     def locks(self, prefix=""):
         """The held locks whose names begin with `prefix`, with their holders and waiting clients: a list of `LockQueue`.
@@ -202,7 +207,7 @@ class ClientVerbs(KvVerbs):
         >>> async with client.rwlock("locks/table").write(timeout="5s") as guard:
         ...     await guard.put("table", "written by the lock holder")
         """
-        return self._RwLock(self._native.rwlock(name, _native_of(session), ttl))
+        return self._RwLock(self._native.rwlock(name, _native_of(session), ttl), self._native.key_space)
 
     def semaphore(self, name, permits, *, ttl=None, session=None):
         """A semaphore. Sends nothing yet. `ttl` and `session` are as in `lock`.
@@ -213,7 +218,8 @@ class ClientVerbs(KvVerbs):
         >>> async with client.semaphore("downloads", 3).acquire(timeout="1m"):
         ...     print("one of three")
         """
-        return self._Semaphore(self._native.semaphore(name, permits, _native_of(session), ttl))
+        native = self._native.semaphore(name, permits, _native_of(session), ttl)
+        return self._Semaphore(native, self._native.key_space, permits)
 
     def barrier(self, name):
         """A barrier. Sends nothing yet.
@@ -246,7 +252,7 @@ class ClientVerbs(KvVerbs):
         >>> async with client.election("elections/scheduler").campaign("10.0.0.1:8080") as leadership:
         ...     await leadership.put("plan", "written by the leader")
         """
-        return self._Election(self._native.election(name, _native_of(session), ttl))
+        return self._Election(self._native.election(name, _native_of(session), ttl), self._native.key_space)
 
     # Jobs.
 
@@ -286,7 +292,7 @@ class ClientVerbs(KvVerbs):
         ...     print("clients that resolve services/api find this address")
         """
         call = self._native.register(service, address, json.dumps(metadata), ttl)
-        return self._open(call, self._Registration)
+        return self._open(call, functools.partial(self._Registration, client=self._native, place=Site().place))
 
     def resolve(self, service):
         """Follows the registered addresses of a service. Returns a resolver, which is a context manager and already
@@ -300,7 +306,8 @@ class ClientVerbs(KvVerbs):
         ...     if endpoint := api.pick():
         ...         print("ask", endpoint.address)
         """
-        return self._open(self._native.resolve(service), self._Resolver)
+        opening = functools.partial(self._native.resolve, service)
+        return self._open(opening(), functools.partial(self._Resolver, opening=opening))
 
     def cache(self, key=None, *, end=None, prefix=None, from_key=None, most_bytes=0):
         """Keeps a copy of a key range in memory, in at most `most_bytes` (256 MiB by default). Returns a cache that
@@ -318,7 +325,8 @@ class ClientVerbs(KvVerbs):
 
         Raises `TooLarge`.
         """
-        return self._open(self._native.cache(key, end, prefix, from_key, most_bytes), self._Cache)
+        opening = functools.partial(self._native.cache, key, end, prefix, from_key, most_bytes)
+        return self._open(opening(), functools.partial(self._Cache, opening=opening))
 
     # The client itself.
 
@@ -382,7 +390,7 @@ def _native_of(session):
         return None
     if not isinstance(session, SessionVerbs):
         raise TypeError(f"expected a session from Client.session(), not {type(session).__name__}")
-    return session._native
+    return session._share()
 
 
 def _opening(endpoints, **options):
@@ -402,7 +410,7 @@ class Client(ClientVerbs, Blocking):
     __doc__ = ClientVerbs.__doc__
 
     _Scan, _Watch, _Session, _Lease = Scan, Watch, Session, Lease
-    _Lock, _Guard, _Election, _Job = Lock, Guard, Election, Job
+    _Lock, _Election, _Job = Lock, Election, Job
     _RwLock, _Semaphore, _Barrier, _Queue = RwLock, Semaphore, Barrier, Queue
     _Registration, _Resolver, _Cache = Registration, Resolver, Cache
     _Maintenance, _Cluster, _Auth = Maintenance, Cluster, Auth
@@ -457,7 +465,17 @@ class Client(ClientVerbs, Blocking):
             from_env=from_env,
             lazy=lazy,
         )
-        super().__init__(call.wait())
+        super().__init__(self._run(call))
+
+    def _put_with_lease(self, grant, put):
+        lease, _ = self._run(grant)
+        try:
+            return self._run(put(lease))
+        except CompareFailed:
+            # A lease that could not be revoked expires.
+            with contextlib.suppress(KeysteadError):
+                self.revoke(lease)
+            raise
 
     def update(self, key, decide, *, lease=None):
         """Reads a key, computes its new value and writes it back.
@@ -471,8 +489,8 @@ class Client(ClientVerbs, Blocking):
         Raises `CompareFailed` if other clients changed the key first 64 times in a row.
         """
         update = self._native.update(key)
-        current = update.read().wait()
-        while (done := update.write(decide(current), lease).wait()) is None:
+        current = self._run(update.read())
+        while (done := self._run(update.write(decide(current), lease))) is None:
             current = update.current()
         return done
 
@@ -497,9 +515,9 @@ class Client(ClientVerbs, Blocking):
         """
         runs = self._native.stm(isolation)
         while True:
-            run = runs.begin().wait()
+            run = self._run(runs.begin())
             done = work(Stm(run))
-            if run.commit().wait():
+            if self._run(run.commit()):
                 return done
 
     @property
@@ -511,7 +529,7 @@ class Client(ClientVerbs, Blocking):
         """Closes the client. Revokes the leases of its sessions, which takes one second at most. Later calls raise
         `Closed`. Closing it again does nothing.
         """
-        self._run(self._native.close())
+        self._finish(self._native.close())
 
     def __enter__(self):
         return self
@@ -525,7 +543,7 @@ class AsyncClient(ClientVerbs, OnLoop):
     __doc__ = ClientVerbs.__doc__
 
     _Scan, _Watch, _Session, _Lease = AsyncScan, AsyncWatch, AsyncSession, AsyncLease
-    _Lock, _Guard, _Election, _Job = AsyncLock, AsyncGuard, AsyncElection, AsyncJob
+    _Lock, _Election, _Job = AsyncLock, AsyncElection, AsyncJob
     _RwLock, _Semaphore, _Barrier, _Queue = AsyncRwLock, AsyncSemaphore, AsyncBarrier, AsyncQueue
     _Registration, _Resolver, _Cache = AsyncRegistration, AsyncResolver, AsyncCache
     _Maintenance, _Cluster, _Auth = AsyncMaintenance, AsyncCluster, AsyncAuth
@@ -572,6 +590,17 @@ class AsyncClient(ClientVerbs, OnLoop):
         )
         # This call only checks the options, so waiting for it does not block the loop.
         super().__init__(call.wait())
+
+    @awaited
+    async def _put_with_lease(self, grant, put):
+        lease, _ = await self._run(grant)
+        try:
+            return await self._run(put(lease))
+        except CompareFailed:
+            # A lease that could not be revoked expires.
+            with contextlib.suppress(KeysteadError):
+                await self.revoke(lease)
+            raise
 
     @awaited
     async def update(self, key, decide, *, lease=None):
@@ -629,7 +658,7 @@ class AsyncClient(ClientVerbs, OnLoop):
         """Closes the client. Revokes the leases of its sessions, which takes one second at most. Later calls raise
         `Closed`. Closing it again does nothing.
         """
-        await self._run(self._native.close())
+        await self._finish(self._native.close())
 
     async def __aenter__(self):
         await self._run(self._native.connect())

@@ -93,6 +93,7 @@ class Client:
         if_value: Data | None = None,
         if_missing: bool = False,
         if_present: bool = False,
+        ttl: Length | None = None,
     ) -> PutResult: ...
     def delete(
         self,
@@ -269,6 +270,7 @@ class AsyncClient:
         if_value: Data | None = None,
         if_missing: bool = False,
         if_present: bool = False,
+        ttl: Length | None = None,
     ) -> Coroutine[Any, Any, PutResult]: ...
     def delete(
         self,

@@ -1,6 +1,7 @@
 """Elections."""
 
-from ._lock import _AsyncGuard, _BlockingGuard
+from ._claims import Demand
+from ._lock import Taking, _AsyncGuard, _BlockingGuard
 from ._modes import Blocking, OnLoop
 from ._values import LeaderEvent
 
@@ -36,13 +37,14 @@ class AsyncLeadership(LeadershipVerbs, _AsyncGuard):
     __doc__ = LeadershipVerbs.__doc__
 
 
-class ElectionVerbs:
+class ElectionVerbs(Taking):
     """An election by name. Candidates lead in the order in which they campaigned. Candidates of Go's
     `concurrency.Election` with the same name take part in the same election.
     """
 
-    def __init__(self, native):
+    def __init__(self, native, key_space):
         self._native = native
+        self._demand = Demand("leadership", key_space, native.name)
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -53,7 +55,7 @@ class ElectionVerbs:
 
         Raises `LockTimeout` if it was not elected within `timeout` seconds; it is then no longer a candidate.
         """
-        return self._open(self._native.campaign(value, timeout), self._Leadership)
+        return self._take(self._native.campaign(value, timeout), self._demand, timeout)
 
     def leader(self):
         """The current leader's `KeyValue`, with the value that it proclaimed last. None if there is no leader."""
@@ -100,11 +102,11 @@ class AsyncLeaderObserver(OnLoop):
 
 class Election(ElectionVerbs, Blocking):
     __doc__ = ElectionVerbs.__doc__
-    _Leadership = Leadership
+    _Guard = Leadership
     _Observer = LeaderObserver
 
 
 class AsyncElection(ElectionVerbs, OnLoop):
     __doc__ = ElectionVerbs.__doc__
-    _Leadership = AsyncLeadership
+    _Guard = AsyncLeadership
     _Observer = AsyncLeaderObserver

@@ -137,8 +137,18 @@ class Forked(KeysteadError):
     """The object belongs to the parent process. Create a new one after the fork."""
 
 
+class Deadlock(KeysteadError, RuntimeError):
+    """The caller asked without a timeout for a lock that its own block holds. It still holds the lock."""
+
+
 class Internal(KeysteadError):
     """A bug in the client or the server."""
+
+
+class DroppedWarning(RuntimeWarning):
+    """A lock, leadership, session or registration was released because the program kept no reference to it. The
+    warning names the line that acquired it.
+    """
 
 
 # The facade's error numbers, which never change.

@@ -2,6 +2,7 @@
 
 import traceback
 
+from ._blocks import Blocks, Site
 from ._errors import KeysteadError
 from ._modes import Blocking, OnLoop
 
@@ -36,20 +37,24 @@ class JobVerbs:
     def __init__(self, start):
         """`start` returns the native call that starts the job."""
         self._start = start
-        self._native = self._entered = None
+        self._blocks = Blocks()
 
     def __bool__(self):
         raise TypeError("a job has no truth value: write `with client.job(...) as run:` and test `run`")
 
     def _begin(self, native):
-        self._native = native
-        self._entered = None if native is None else JobRun()
-        return self._entered
+        run = None if native is None else JobRun()
+        self._blocks.begin(Site(), (native, run))
+        return run
 
-    def _finish(self, error):
-        code, output = self._entered._result(error)
+    def _end(self, error):
+        """The native call that records the result of the caller's block. None if that block had nothing to do."""
+        native, run = self._blocks.end()
+        if native is None:
+            return None
+        code, output = run._result(error)
         # File names that are not UTF-8 have lone surrogates.
-        return self._native.finish(code, output.encode(errors="backslashreplace"))
+        return native.finish(code, output.encode(errors="backslashreplace"))
 
 
 class Job(JobVerbs, Blocking):
@@ -59,10 +64,10 @@ class Job(JobVerbs, Blocking):
         return self._begin(self._run(self._start()))
 
     def __exit__(self, kind, error, traceback):
-        if self._native is None:
+        if (finish := self._end(error)) is None:
             return
         try:
-            self._run(self._finish(error))
+            self._finish(finish)
         except KeysteadError as failed:
             if error is None:
                 raise
@@ -76,10 +81,10 @@ class AsyncJob(JobVerbs, OnLoop):
         return self._begin(await self._run(self._start()))
 
     async def __aexit__(self, kind, error, traceback):
-        if self._native is None:
+        if (finish := self._end(error)) is None:
             return
         try:
-            await self._run(self._finish(error))
+            await self._finish(finish)
         except KeysteadError as failed:
             if error is None:
                 raise

@@ -96,10 +96,12 @@ class KvVerbs:
         if_value=None,
         if_missing=False,
         if_present=False,
+        ttl=None,
     ):
         """Writes one key. Returns a `PutResult`.
 
         `lease` is a lease, a session or a lease id that the key is attached to. Without it the key is attached to none.
+        With `ttl`, at least one second, the key gets a new lease and is deleted after that time; this takes two requests.
 
         A condition makes the write conditional; if it does not hold, the call raises `CompareFailed`, whose `current`
         is the current key. The conditions are: the last write was at `if_mod_revision` (0: the key does not exist), the
@@ -111,19 +113,14 @@ class KvVerbs:
 
         Raises `LeaseNotFound`, `NoSpace`, `TooLarge`.
         """
-        call = self._native.put(
-            key,
-            value,
-            lease,
-            prev_kv,
-            ignore_value,
-            ignore_lease,
-            if_mod_revision,
-            if_value,
-            if_missing,
-            if_present,
-        )
-        return self._run(call)
+        options = (prev_kv, ignore_value, ignore_lease, if_mod_revision, if_value, if_missing, if_present)
+        # Also checks the arguments before a lease is granted.
+        call = self._native.put(key, value, lease, *options)
+        if ttl is None:
+            return self._run(call)
+        if lease is not None or ignore_lease:
+            raise ValueError("ttl gives the key a new lease, so it cannot be combined with lease or ignore_lease")
+        return self._put_with_lease(self._native.grant(ttl), lambda new: self._native.put(key, value, new, *options))
 
     def delete(
         self,

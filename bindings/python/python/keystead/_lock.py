@@ -1,26 +1,37 @@
 """Locks, and the guard of a held lock, permit or leadership."""
 
-import asyncio
-import threading
+import contextlib
+import inspect
 
-from ._errors import KeysteadError
+from ._blocks import Blocks, Site
+from ._claims import Claim, Demand
+from ._errors import KeysteadError, LockTimeout
 from ._held import CancelledOnLoss
+from ._kept import Kept
 from ._modes import Blocking, OnLoop, awaited
 from ._values import State
 
 
-class GuardVerbs:
+class GuardVerbs(Kept):
     """A held lock, permit or leadership.
 
     `put` and `txn` write only if it is still held, which the server checks. Writes to other systems should carry the
     `fencing_token`, so that those can reject an earlier holder.
 
     As a context manager it is released at the end of the block, which raises `LockLost` if it was lost in between. In
-    asyncio the body is cancelled when it is lost. A guard that is garbage-collected is released in the background.
+    asyncio the body is cancelled when it is lost. A guard that is garbage-collected is released in the background,
+    with a `DroppedWarning`.
     """
 
-    def __init__(self, native):
+    def __init__(self, native, demand, site):
         self._native = native
+        self._demand = demand
+        self._place = site.place
+        self._claim = Claim(demand, native, site, in_block=False)
+
+    def __del__(self):
+        self._claim.withdraw()
+        super().__del__()
 
     @property
     def fencing_token(self):
@@ -74,11 +85,24 @@ class GuardVerbs:
 
     def _release(self):
         """Releases the lock. Raises `LockLost` if it had been lost before. Releasing it again does nothing."""
-        return self._run(self._native.release())
+        self._place = None
+        self._claim.withdraw()
+        return self._finish(self._native.release())
+
+    def _begin_block(self):
+        """Notes that the calling function must release the lock. Returns its site."""
+        site = Site()
+        self._claim.withdraw()
+        self._claim = Claim(self._demand, self._native, site, in_block=True)
+        return site
+
+    def _dropped(self):
+        return f"the {self._demand.kind} {self._demand.name!r} is released" if self.held else None
 
 
 class _BlockingGuard(GuardVerbs, Blocking):
     def __enter__(self):
+        self._begin_block()
         return self
 
     def __exit__(self, kind, error, traceback):
@@ -96,17 +120,16 @@ class _BlockingGuard(GuardVerbs, Blocking):
 
 
 class _AsyncGuard(GuardVerbs, OnLoop):
-    def __init__(self, native):
-        super().__init__(native)
-        self._body = None
+    _body = None
 
     async def __aenter__(self):
+        self._begin_block()
         self._body = CancelledOnLoss(self._native.lost(None), lambda: self._native.released)
         return self
 
     async def __aexit__(self, kind, error, traceback):
         released = self._native.released
-        cancelled = self._body.end(error)
+        cancelled = self._body is not None and self._body.end(error)
         if released and not cancelled:
             return
         if kind is None or cancelled:
@@ -139,85 +162,142 @@ class AsyncGuard(_AsyncGuard):
         await self._release()
 
 
-class Lock(Blocking):
+class Taking:
+    """Runs the calls that return a guard, an instance of `_Guard`."""
+
+    def _take(self, call, demand, timeout):
+        site = Site()
+        return self._acquiring(
+            call, lambda native: self._Guard(native, demand, site), demand if timeout is None else None
+        )
+
+    def _take_if_free(self, call, demand):
+        site = Site()
+        return self._run(call, lambda native: None if native is None else self._Guard(native, demand, site))
+
+
+class LockVerbs(Taking):
     """A lock by name. The server grants it in the order of the requests. It also excludes Go's `concurrency.Mutex`
     and etcdctl's `lock` of the same name.
 
-    Entering it as a context manager takes the lock and returns the `Guard`. It raises `LockTimeout` if the lock was not
-    free within the timeout; the block then does not run. Several threads may use one lock object.
+    Entering it as a context manager takes the lock and returns its guard. It raises `LockTimeout` if the lock was not
+    free within the timeout; the block then does not run. In asyncio the body is cancelled when the lock is lost. As a
+    decorator it holds the lock during each call of the function.
+
+    Several threads or tasks may use one lock object, and a block may end on another one than it began on. The lock is
+    not reentrant: without a timeout, asking for it again inside its block raises `Deadlock`.
     """
 
-    def __init__(self, native, timeout):
+    def __init__(self, native, key_space, timeout):
         self._native = native
+        self._demand = Demand("lock", key_space, native.name)
         self._timeout = timeout
-        self._entered = threading.local()
+        self._blocks = Blocks()
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
     def lock(self, timeout=None):
-        """Takes the lock and returns its `Guard`. Raises `LockTimeout` if it was not free within `timeout` seconds;
-        the default is the lock's own timeout, and 0 does not wait.
-        """
-        return Guard(self._native.lock(self._timeout if timeout is None else timeout).wait())
-
-    def try_lock(self):
-        """Takes the lock if it is free, otherwise returns None. It never joins the lock's queue."""
-        return self._run(self._native.try_lock(), perhaps(Guard))
-
-    def __enter__(self):
-        guard = self.lock()
-        entered = self._entered.__dict__.setdefault("guards", [])
-        entered.append(guard)
-        return guard.__enter__()
-
-    def __exit__(self, kind, error, traceback):
-        return self._entered.guards.pop().__exit__(kind, error, traceback)
-
-
-class AsyncLock(OnLoop):
-    """A lock by name. The server grants it in the order of the requests. It also excludes Go's `concurrency.Mutex`
-    and etcdctl's `lock` of the same name.
-
-    Entering it as a context manager takes the lock and returns the `AsyncGuard`. It raises `LockTimeout` if the lock
-    was not free within the timeout; the block then does not run. The body is cancelled when the lock is lost. Several
-    tasks may use one lock object.
-    """
-
-    def __init__(self, native, timeout):
-        self._native = native
-        self._timeout = timeout
-        self._entered = {}
-
-    def __repr__(self):
-        return f"<{type(self).__name__} {self._native.name!r}>"
-
-    def lock(self, timeout=None):
-        """Takes the lock: `await` the result for its `AsyncGuard`, or enter it with `async with`.
+        """Takes the lock and returns its guard, which is a context manager. The lock is released when no reference to
+        the guard is left.
 
         Raises `LockTimeout` if it was not free within `timeout` seconds; the default is the lock's own timeout, and 0
         does not wait. Cancelling it leaves no key behind.
         """
-        return self._open(self._native.lock(self._timeout if timeout is None else timeout), AsyncGuard)
+        return self._lock(self._timeout if timeout is None else timeout)
 
     def try_lock(self):
         """Takes the lock if it is free, otherwise returns None. It never joins the lock's queue."""
-        return self._run(self._native.try_lock(), perhaps(AsyncGuard))
+        return self._take_if_free(self._native.try_lock(), self._demand)
+
+    def release(self):
+        """Releases the lock that `acquire` took, on any thread or task. Raises `LockLost` if it had been lost before,
+        and `RuntimeError` if this object has not acquired it.
+        """
+        return self._blocks.end().unlock()
+
+    def _lock(self, timeout):
+        return self._take(self._native.lock(timeout), self._demand, timeout)
+
+    def _acquire(self, blocking, timeout):
+        if not isinstance(blocking, int):
+            raise TypeError(
+                f"blocking must be True or False, not {type(blocking).__name__}; pass a timeout as timeout="
+            )
+        if blocking:
+            return self._lock(None) if timeout == -1 else self.lock(timeout)
+        if timeout not in (None, -1):
+            raise ValueError("a call with blocking=False cannot have a timeout")
+        return self._lock(0)
+
+    def _keep(self, guard):
+        self._blocks.begin(guard._begin_block(), guard)
+        return guard
+
+
+def _refuse_generator(function):
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError("a lock cannot decorate a generator, whose body runs after the call: use `with` inside it")
+
+
+class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
+    __doc__ = LockVerbs.__doc__
+    _Guard = Guard
+
+    def acquire(self, blocking=True, timeout=None):
+        """Takes the lock, as `threading.Lock.acquire` does. This object keeps it until `release`.
+
+        Returns false if it was not free within `timeout` seconds, or at once with `blocking=False`. The default is the
+        lock's own timeout, and -1 waits without a limit.
+        """
+        try:
+            self._keep(self._acquire(blocking, timeout))
+        except LockTimeout:
+            return False
+        return True
+
+    def __call__(self, function):
+        _refuse_generator(function)
+        if inspect.iscoroutinefunction(function):
+            raise TypeError("an async function needs the lock of an AsyncClient: use client.aio.lock(...)")
+        return super().__call__(function)
+
+    def __enter__(self):
+        return self._keep(self.lock())
+
+    def __exit__(self, kind, error, traceback):
+        return self._blocks.end().__exit__(kind, error, traceback)
+
+
+class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
+    __doc__ = LockVerbs.__doc__
+    _Guard = AsyncGuard
+
+    def acquire(self, blocking=True, timeout=None):
+        """Takes the lock. This object keeps it until `release`. Unlike `async with`, it cancels no task when the lock
+        is lost.
+
+        Returns false if it was not free within `timeout` seconds, or at once with `blocking=False`. The default is the
+        lock's own timeout, and -1 waits without a limit.
+        """
+        return self._acquired(self._acquire(blocking, timeout))
+
+    @awaited
+    async def _acquired(self, taking):
+        try:
+            self._keep(await taking)
+        except LockTimeout:
+            return False
+        return True
+
+    def __call__(self, function):
+        _refuse_generator(function)
+        if not inspect.iscoroutinefunction(function):
+            raise TypeError("a function that is not async needs the lock of a Client: use client.sync.lock(...)")
+        return super().__call__(function)
 
     async def __aenter__(self):
-        guard = await self.lock()
-        self._entered.setdefault(asyncio.current_task(), []).append(guard)
-        return await guard.__aenter__()
+        return await self._keep(await self.lock()).__aenter__()
 
     async def __aexit__(self, kind, error, traceback):
-        task = asyncio.current_task()
-        guards = self._entered[task]
-        guard = guards.pop()
-        if not guards:
-            del self._entered[task]
-        return await guard.__aexit__(kind, error, traceback)
-
-
-def perhaps(wrap):
-    """Applies `wrap` to an answer unless it is None."""
-    return lambda native: None if native is None else wrap(native)
+        return await self._blocks.end().__aexit__(kind, error, traceback)

@@ -7,39 +7,70 @@ import logging
 import os
 import sys
 import threading
+from collections.abc import Callable
+from time import sleep
 
-from . import _native
+from . import _green, _native
 
 _logger = logging.getLogger("keystead")
 # Keeps Python from printing warnings to stderr in programs that have not set up logging.
 _logger.addHandler(logging.NullHandler())
 _starting = threading.Lock()
-_taker: threading.Thread | None = None
+# Held while the thread passes on records.
+_taking: "threading.Lock | None" = None
+# Whether this process takes its log records. A forked child begins with its first call.
+started = False
 
 
 def start() -> None:
     """Starts the thread that takes log records, unless it runs in this process already."""
-    global _taker
+    global _taking, started
     with _starting:
-        if _taker is None:
-            _native.keep_records()
+        if started:
+            return
+        _native.keep_records()
+        if green := _green.patcher():
+            # The locks and sockets of the log handlers are green, too, so a real thread must not use them.
+            descriptor, pid = _native.records_fileno(), os.getpid()
+            green.spawn(lambda: _take_green(green, descriptor, pid))
+        else:
+            taking = threading.Lock()
+            taking.acquire()
             # A daemon thread does not keep the process alive. `end` stops it.
-            taker = threading.Thread(target=_take, name="keystead-log", daemon=True)
+            taker = threading.Thread(target=_take_blocking, args=[taking], name="keystead-log", daemon=True)
             # While the interpreter exits, no thread can be started. The client works without one.
             with contextlib.suppress(RuntimeError):
                 taker.start()
-                _taker = taker
+                _taking = taking
+        started = True
 
 
 def end() -> None:
     """Passes on the remaining records and ends the thread. Must run before the interpreter exits."""
     _native.end_records()
-    if _taker is not None:
-        _taker.join(1)
+    if _taking is not None:
+        _taking.acquire(timeout=1)
+    else:
+        _take(_native.try_next_record)
 
 
-def _take() -> None:
-    while (record := _native.next_record()) is not None:
+def _take_blocking(taking: threading.Lock) -> None:
+    _take(_native.next_record)
+    taking.release()
+    if _green.patcher():
+        # `threading` was patched after this thread began, and would print a KeyError if it ended. The process is exiting.
+        sleep(3600)
+
+
+def _take_green(library: _green.Library, descriptor: int, pid: int) -> None:
+    # A green thread survives a fork, but the descriptor is the parent's.
+    while pid == os.getpid():
+        _take(_native.try_next_record)
+        library.wait_readable(descriptor, daemon=True)
+
+
+def _take(next_record: Callable[[], tuple[int, float, str, str, int] | None]) -> None:
+    while (record := next_record()) is not None:
         try:
             _log(*record)
         except Exception:
@@ -60,8 +91,8 @@ def _log(level: int, at: float, module: str, message: str, lost_before: int) -> 
 
 
 def _in_child() -> None:
-    global _starting, _taker
-    _starting, _taker = threading.Lock(), None
+    global _starting, _taking, started
+    _starting, _taking, started = threading.Lock(), None, False
 
 
 os.register_at_fork(after_in_child=_in_child)

@@ -2,7 +2,8 @@
 with one of them.
 
 `_run` runs a call. `_open` runs a call whose result is a context manager; in asyncio its result can be awaited or
-entered.
+entered. `_acquiring` is `_open` for a lock; given a demand, it first checks that the caller does not wait for itself.
+`_finish` runs a call that releases something: it continues in the background if its task or green thread is cancelled.
 """
 
 import asyncio
@@ -14,9 +15,18 @@ import weakref
 from collections.abc import Coroutine
 from typing import NoReturn
 
-from . import _native
+from . import _green, _log, _native
+from ._claims import suspect
+from ._errors import KeysteadError
 
 _AWAIT_IS_MISSING = "`await` is missing: this is a call that has not run, not its result"
+
+
+def wait(call, cancellable=True):
+    """Runs a call and returns its result. Blocks the calling thread, or only the green thread if it is one."""
+    if not _log.started:
+        _log.start()
+    return _green.wait(call, cancellable) if "greenlet" in sys.modules else call.wait()
 
 
 class Blocking:
@@ -24,10 +34,26 @@ class Blocking:
 
     @staticmethod
     def _run(call, wrap=None):
-        answer = call.wait()
+        answer = wait(call)
         return answer if wrap is None else wrap(answer)
 
     _open = _run
+
+    @staticmethod
+    def _acquiring(call, wrap, demand):
+        if demand is not None and (suspicion := suspect(demand)):
+            try:
+                for probe in suspicion.probes():
+                    wait(probe)
+            except KeysteadError:
+                pass
+            else:
+                suspicion.report()
+        return wrap(wait(call))
+
+    @staticmethod
+    def _finish(call):
+        return wait(call, cancellable=False)
 
 
 class OnLoop:
@@ -41,8 +67,28 @@ class OnLoop:
     def _open(call, wrap):
         return Opening(_complete(call, wrap))
 
+    @staticmethod
+    def _acquiring(call, wrap, demand):
+        return Opening(_complete(call, wrap, demand))
 
-async def _complete(call, wrap):
+    @staticmethod
+    def _finish(call):
+        # Inside a cancelled scope of anyio every `await` is cancelled, also that of `__aexit__`.
+        return Awaited(_complete(call, None, cancellable=False))
+
+
+async def _complete(call, wrap, demand=None, cancellable=True):
+    if not _log.started:
+        _log.start()
+    # Checked here, because the call may run in another task than the one that created it.
+    if demand is not None and (suspicion := suspect(demand)):
+        try:
+            for probe in suspicion.probes():
+                await _complete(probe, None)
+        except KeysteadError:
+            pass
+        else:
+            suspicion.report()
     loop = asyncio.get_running_loop()
     queue = _queue(loop)
     future = loop.create_future()
@@ -50,7 +96,10 @@ async def _complete(call, wrap):
     try:
         answer = await future
     except asyncio.CancelledError:
-        queue.cancel(token)
+        if cancellable:
+            queue.cancel(token)
+        # The traceback keeps this frame, and must not keep a lock that arrived together with the cancellation.
+        del future
         raise
     return answer if wrap is None else wrap(answer)
 

@@ -2,7 +2,11 @@ from collections.abc import Coroutine, Generator
 from types import TracebackType
 from typing import Any, Generic, TypeVar
 
+from ._native import Call
+
 _T = TypeVar("_T")
+
+def wait(call: Call, cancellable: bool = True) -> Any: ...
 
 class Blocking: ...
 class OnLoop: ...

@@ -15,6 +15,17 @@ class Call:
         """Runs the call and blocks until it has ended."""
 
 @final
+class Loop:
+    """The running calls of one event loop."""
+
+    def __new__(cls) -> Self: ...
+    def fileno(self) -> int: ...
+    def submit(self, call: Call, future: Any) -> int: ...
+    def cancel(self, token: int) -> None: ...
+    def wake(self) -> None: ...
+    def drain(self) -> None: ...
+
+@final
 class Launcher:
     """A member that `keystead.Server` starts and stops."""
 
@@ -290,6 +301,12 @@ def next_record() -> tuple[int, float, str, str, int] | None:
     """Blocks until there is a log record: level, time in seconds, module, message, number of records dropped before
     it. Returns None after `end_records`.
     """
+
+def try_next_record() -> tuple[int, float, str, str, int] | None:
+    """Like `next_record`, but returns None instead of blocking."""
+
+def records_fileno() -> int:
+    """The descriptor that is readable from the next record on, until `try_next_record` has returned None."""
 
 def end_records() -> None:
     """Ends the waiting in `next_record` for good."""

@@ -1,14 +1,20 @@
 """Reader-writer locks, semaphores, barriers and queues, with the same keys as Go's recipes."""
 
-from ._lock import AsyncGuard, Guard, perhaps
+import operator
+import sys
+
+from ._claims import Demand
+from ._lock import AsyncGuard, Guard, Taking
 from ._modes import Blocking, OnLoop
 
 
-class RwLockVerbs:
+class RwLockVerbs(Taking):
     """A reader-writer lock by name: many readers or one writer, in the order of the requests."""
 
-    def __init__(self, native):
+    def __init__(self, native, key_space):
         self._native = native
+        self._reading = Demand("reader-writer lock", key_space, native.name, capacity=sys.maxsize)
+        self._writing = self._reading._replace(units=sys.maxsize)
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -17,28 +23,29 @@ class RwLockVerbs:
         """Takes the lock for reading, together with other readers. Returns a guard. Raises `LockTimeout` if it was
         not free within `timeout` seconds; 0 does not wait.
         """
-        return self._open(self._native.read(timeout), self._Guard)
+        return self._take(self._native.read(timeout), self._reading, timeout)
 
     def try_read(self):
         """Takes the lock for reading if no writer holds it. Returns a guard, or None."""
-        return self._run(self._native.try_read(), perhaps(self._Guard))
+        return self._take_if_free(self._native.try_read(), self._reading)
 
     def write(self, timeout=None):
         """Takes the lock for writing. Returns a guard. Raises `LockTimeout` if it was not free within `timeout`
         seconds; 0 does not wait.
         """
-        return self._open(self._native.write(timeout), self._Guard)
+        return self._take(self._native.write(timeout), self._writing, timeout)
 
     def try_write(self):
         """Takes the lock for writing if it is free. Returns a guard, or None."""
-        return self._run(self._native.try_write(), perhaps(self._Guard))
+        return self._take_if_free(self._native.try_write(), self._writing)
 
 
-class SemaphoreVerbs:
+class SemaphoreVerbs(Taking):
     """A semaphore by name. All clients must use the same number of permits."""
 
-    def __init__(self, native):
+    def __init__(self, native, key_space, permits):
         self._native = native
+        self._demand = Demand("semaphore", key_space, native.name, capacity=operator.index(permits))
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -47,11 +54,11 @@ class SemaphoreVerbs:
         """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; 0 does
         not wait.
         """
-        return self._open(self._native.acquire(timeout), self._Guard)
+        return self._take(self._native.acquire(timeout), self._demand, timeout)
 
     def try_acquire(self):
         """Takes a permit if one is free. Returns a guard, or None."""
-        return self._run(self._native.try_acquire(), perhaps(self._Guard))
+        return self._take_if_free(self._native.try_acquire(), self._demand)
 
 
 class BarrierVerbs:

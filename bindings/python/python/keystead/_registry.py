@@ -5,19 +5,23 @@ naming package.
 import json
 
 from ._errors import KeysteadError
+from ._kept import Kept
 from ._modes import Blocking, OnLoop
+from ._reopened import Reopened
 from ._values import RegistrationState, endpoint, endpoints
 
 
-class RegistrationVerbs:
+class RegistrationVerbs(Kept):
     """A registered address. If its session is lost, the client registers the address again.
 
     As a context manager it is withdrawn at the end of the block. One that is garbage-collected is withdrawn in the
-    background.
+    background, with a `DroppedWarning`.
     """
 
-    def __init__(self, native):
+    def __init__(self, native, client, place):
         self._native = native
+        self._client = client
+        self._place = place
         self._withdrawn = False
 
     @property
@@ -37,11 +41,16 @@ class RegistrationVerbs:
     def withdraw(self):
         """Removes the address from the registry. Raises `Closed` if it was withdrawn before."""
         self._withdrawn = True
-        return self._run(self._native.withdraw())
+        return self._finish(self._native.withdraw())
 
     def __repr__(self):
         state = "withdrawn" if self._withdrawn else self.state.name
         return f"<{type(self).__name__} of {self.key!r}, {state}>"
+
+    def _dropped(self):
+        if self._withdrawn or self._client.closed or self.state.loss == "forked":
+            return None
+        return f"the registration {self.key!r} is withdrawn"
 
 
 class Registration(RegistrationVerbs, Blocking):
@@ -66,14 +75,12 @@ class AsyncRegistration(RegistrationVerbs, OnLoop):
             await self.withdraw()
 
 
-class ResolverVerbs:
+class ResolverVerbs(Reopened):
     """The registered addresses of a service, kept up to date in memory.
 
-    As a context manager it closes at the end of the block. It also closes when it is garbage-collected.
+    As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
+    child, its first use waits until the addresses are loaded again.
     """
-
-    def __init__(self, native):
-        self._native = native
 
     def endpoints(self):
         """All registered endpoints, in the order of their keys: a list of `Endpoint`. Sends nothing."""
@@ -97,7 +104,7 @@ class ResolverVerbs:
 
     def close(self):
         """Closes the resolver. Later calls raise `Closed`. Closing it again does nothing. Never blocks."""
-        self._native.close()
+        self._close()
 
     def __repr__(self):
         try:

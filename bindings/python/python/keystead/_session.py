@@ -2,22 +2,25 @@
 
 import threading
 
-from ._errors import SessionLost
+from ._errors import Forked, SessionLost
 from ._held import CancelledOnLoss
-from ._modes import Blocking, OnLoop
+from ._kept import Kept
+from ._modes import Blocking, OnLoop, wait
 from ._values import State, TimeToLive
 
 
-class SessionVerbs:
+class SessionVerbs(Kept):
     """A lease that the client keeps alive. The keys attached to it are deleted when the session closes or this
     process dies.
 
     As a context manager it closes at the end of the block, which raises `SessionLost` if the session was lost in
-    between. In asyncio the body is cancelled when it is lost. A session also closes when it is garbage-collected.
+    between. In asyncio the body is cancelled when it is lost. A session also closes when it is garbage-collected,
+    with a `DroppedWarning`.
     """
 
-    def __init__(self, native):
+    def __init__(self, native, place):
         self._native = native
+        self._place = place
         self._closed = False
 
     @property
@@ -57,11 +60,21 @@ class SessionVerbs:
         nothing.
         """
         self._closed = True
-        return self._run(self._native.close())
+        return self._finish(self._native.close())
 
     def __repr__(self):
         state = "closed" if self._closed else self.state.name
         return f"<{type(self).__name__} with lease {self.lease:x}, {state}>"
+
+    def _dropped(self):
+        if self._closed or self.state.loss is not None:
+            return None
+        return f"the session with lease {self.lease:x} is closed and its keys are deleted"
+
+    def _share(self):
+        """The native session, for an object that keeps it open."""
+        self._place = None
+        return self._native
 
     def _loss(self):
         return None if self._closed else self.state.loss
@@ -78,11 +91,17 @@ class Session(SessionVerbs, Blocking):
         """Calls `callback` with the cause when the session is lost or closed, on a thread of its own."""
         if not callable(callback):
             raise TypeError(f"expected a callable that takes the cause, not {type(callback).__name__}")
-        native = self._native
-        waiter = threading.Thread(
-            target=lambda: callback(native.lost(None).wait()), name="keystead-on-lost", daemon=True
-        )
-        waiter.start()
+        native = self._share()
+
+        def report():
+            try:
+                loss = wait(native.lost(None))
+            except Forked:
+                # A green thread survives a fork. The parent reports the loss.
+                return
+            callback(loss)
+
+        threading.Thread(target=report, name="keystead-on-lost", daemon=True).start()
 
     def __enter__(self):
         return self
@@ -98,8 +117,8 @@ class Session(SessionVerbs, Blocking):
 class AsyncSession(SessionVerbs, OnLoop):
     __doc__ = SessionVerbs.__doc__
 
-    def __init__(self, native):
-        super().__init__(native)
+    def __init__(self, native, place):
+        super().__init__(native, place)
         self._body = None
 
     async def __aenter__(self):

@@ -72,13 +72,13 @@ class Watch(WatchVerbs, Blocking):
         """
         if self._taken:
             return self._taken.pop()
-        return self._first(self._native.next_batch(1000, timeout).wait())
+        return self._first(self._run(self._native.next_batch(1000, timeout)))
 
     def next_batch(self, most=1000, timeout=None):
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
         if self._taken:
             return self._rest()
-        return self._native.next_batch(most, timeout).wait()
+        return self._run(self._native.next_batch(most, timeout))
 
     def events(self):
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
@@ -163,7 +163,7 @@ class Scan(Blocking):
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
         if rest := list(self._page):
             yield rest
-        while (page := self._native.next_batch().wait()) is not None:
+        while (page := self._run(self._native.next_batch())) is not None:
             yield page
 
     def __iter__(self):
@@ -173,7 +173,7 @@ class Scan(Blocking):
         while True:
             for kv in self._page:
                 return kv
-            page = self._native.next_batch().wait()
+            page = self._run(self._native.next_batch())
             if page is None:
                 raise StopIteration
             self._page = iter(page)

@@ -1,0 +1,189 @@
+"""Waits for native calls under gevent and eventlet, where a blocked thread would stop all its green threads.
+
+Neither library is imported unless the program uses it. A thread without a hub has no green threads, and blocks.
+"""
+
+import os
+import sys
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from . import _native
+from ._errors import Forked
+
+
+class Gevent:
+    """What the client needs of gevent."""
+
+    @staticmethod
+    def hub() -> Any:
+        # The public `get_hub` would create one.
+        get = getattr(sys.modules.get("gevent._hub_local"), "get_hub_if_exists", None)
+        return get and get()
+
+    @staticmethod
+    def in_hub(hub: Any) -> bool:
+        return sys.modules["greenlet"].getcurrent() is hub
+
+    @staticmethod
+    def patched_threads() -> bool:
+        return "gevent.monkey" in sys.modules and bool(sys.modules["gevent.monkey"].is_module_patched("threading"))
+
+    @staticmethod
+    def spawn(work: Callable[[], None]) -> None:
+        sys.modules["gevent"].spawn(work)
+
+    @staticmethod
+    def semaphore(value: int) -> Any:
+        from gevent.lock import Semaphore  # type: ignore[import-untyped]
+
+        return Semaphore(value)
+
+    @staticmethod
+    def wait_readable(descriptor: int, *, daemon: bool) -> None:
+        hub = sys.modules["gevent"].get_hub()
+        with hub.loop.io(descriptor, 1, ref=not daemon) as readable:
+            hub.wait(readable)
+
+
+class Eventlet:
+    """What the client needs of eventlet."""
+
+    @staticmethod
+    def hub() -> Any:
+        # The public `get_hub` would create one.
+        return getattr(getattr(sys.modules.get("eventlet.hubs"), "_threadlocal", None), "hub", None)
+
+    @staticmethod
+    def in_hub(hub: Any) -> bool:
+        return sys.modules["greenlet"].getcurrent() is hub.greenlet
+
+    @staticmethod
+    def patched_threads() -> bool:
+        return "eventlet.patcher" in sys.modules and bool(sys.modules["eventlet.patcher"].is_monkey_patched("thread"))
+
+    @staticmethod
+    def spawn(work: Callable[[], None]) -> None:
+        sys.modules["eventlet"].spawn_n(work)
+
+    @staticmethod
+    def semaphore(value: int) -> Any:
+        return sys.modules["eventlet"].Semaphore(value)
+
+    @staticmethod
+    def wait_readable(descriptor: int, *, daemon: bool) -> None:
+        # All waits of eventlet are daemons.
+        sys.modules["eventlet.hubs"].trampoline(descriptor, read=True)
+
+
+Library = type[Gevent] | type[Eventlet]
+LIBRARIES: tuple[Library, ...] = (Gevent, Eventlet)
+
+
+def wait(call: _native.Call, cancellable: bool) -> Any:
+    """Runs a call and returns its result. Other green threads run meanwhile."""
+    for library in LIBRARIES:
+        # The hub cannot yield. It runs callbacks, and at times signal handlers and finalizers.
+        if (hub := library.hub()) is not None and not library.in_hub(hub):
+            if (calls := _calls.get(hub)) is None:
+                calls = _calls[hub] = _Calls(library)
+            return calls.wait(call, cancellable)
+    return call.wait()
+
+
+def patcher() -> Library | None:
+    """The library that has replaced Python's threads with green ones, if any."""
+    return next((library for library in LIBRARIES if library.patched_threads()), None)
+
+
+def new_lock() -> Any:
+    """A lock that may be held while a call waits."""
+    for library in LIBRARIES:
+        if library.hub() is not None:
+            return library.semaphore(1)
+    return threading.Lock()
+
+
+class _Future:
+    """The result of a call, with the methods of an asyncio future that the native queue uses."""
+
+    def __init__(self, ended: Any, waiting: set["_Future"]) -> None:
+        self.ended = ended
+        self.answer: Any = None
+        self.error: BaseException | None = None
+        self._waiting = waiting
+        waiting.add(self)
+
+    def done(self) -> bool:
+        return self not in self._waiting
+
+    def set_result(self, answer: Any) -> None:
+        self.answer = answer
+        self._waiting.discard(self)
+        self.ended.release()
+
+    def set_exception(self, error: BaseException) -> None:
+        self.error = error
+        self.set_result(None)
+
+
+class _Calls:
+    """The running calls of one hub. While there are some, a green thread reads their results from one descriptor."""
+
+    def __init__(self, library: Library) -> None:
+        self._library = library
+        self._queue = _native.Loop()
+        self._waiting: set[_Future] = set()
+        self._reading = False
+        self._pid = os.getpid()
+
+    def wait(self, call: _native.Call, cancellable: bool) -> Any:
+        future = _Future(self._library.semaphore(0), self._waiting)
+        token = None
+        try:
+            token = self._queue.submit(call, future)
+            if not self._reading:
+                self._library.spawn(self._read)
+                self._reading = True
+            future.ended.acquire()
+            if future.error is not None:
+                raise future.error
+            return future.answer
+        finally:
+            if not future.done():
+                self._waiting.discard(future)
+                if token is not None and self._pid == os.getpid():
+                    if cancellable:
+                        self._queue.cancel(token)
+                    # Lets the reader end if this was the last call.
+                    self._queue.wake()
+            # A traceback keeps this frame, and must not keep a lock that arrived together with a timeout.
+            future.answer = future.error = None
+
+    def _read(self) -> None:
+        try:
+            while self._waiting and self._pid == os.getpid():
+                self._library.wait_readable(self._queue.fileno(), daemon=False)
+                if self._pid == os.getpid():
+                    self._queue.drain()
+        finally:
+            self._reading = False
+            # Unlike threads, green threads survive a fork. Their calls stay with the parent.
+            if self._pid != os.getpid():
+                for future in list(self._waiting):
+                    future.set_exception(Forked("the call belongs to the parent process"))
+
+
+_calls: weakref.WeakKeyDictionary[Any, _Calls] = weakref.WeakKeyDictionary()
+# The calls of the parent process. Keeping them here prevents a forked child from freeing them.
+_of_parent: list[_Calls] = []
+
+
+def _in_child() -> None:
+    _of_parent.extend(_calls.values())
+    _calls.clear()
+
+
+os.register_at_fork(after_in_child=_in_child)

@@ -1,0 +1,137 @@
+"""A block releases what it acquired: on whichever thread or task it ends, and however it is cancelled."""
+
+import asyncio
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+
+import anyio
+import fastapi
+import pytest
+from servers import until
+
+import keystead
+
+
+@pytest.fixture
+def member(keystead_member):
+    return keystead_member
+
+
+def block(manager):
+    with manager as entered:
+        yield entered
+
+
+def stacked(manager):
+    with contextlib.ExitStack() as stack:
+        yield stack.enter_context(manager)
+
+
+def test_a_block_ends_on_another_thread(other):
+    lock = other.lock("x")
+    with ThreadPoolExecutor(1) as pool:
+        guard = pool.submit(lock.__enter__).result()
+    lock.__exit__(None, None, None)
+    assert not guard.held and other.locks() == []
+
+
+async def test_a_block_ends_in_another_task(other):
+    lock = other.aio.lock("x")
+    guard = await asyncio.create_task(lock.__aenter__())
+    await lock.__aexit__(None, None, None)
+    assert not guard.held and other.locks() == []
+
+
+@pytest.mark.parametrize("form", [block, stacked])
+@pytest.mark.parametrize("lost_ends_first", [True, False])
+def test_a_block_that_lost_its_lock_does_not_release_the_next_holder(other, form, lost_ends_first):
+    lock = other.lock("x")
+    lost, holding = form(lock), form(lock)
+    other.delete(next(lost).key)
+    with ThreadPoolExecutor(1) as pool:
+        guard = pool.submit(next, holding).result()
+        if not lost_ends_first:
+            next(holding, None)
+        with pytest.raises(keystead.LockLost):
+            pool.submit(next, lost).result()
+    assert guard.held == lost_ends_first
+    next(holding, None)
+    assert other.locks() == []
+
+
+def test_blocks_of_one_job_record_their_own_runs(other):
+    job = other.job("report", every="1h")
+    running, idle = block(job), block(job)
+    next(running).output = "42 rows"
+    assert next(idle) is None
+    next(running, None)
+    assert [(status.state, status.output) for status in other.jobs()] == [("finished", "42 rows")]
+    next(idle, None)
+
+
+@pytest.mark.parametrize("shared", [True, False])
+async def test_a_lock_is_a_dependency_of_fastapi(other, shared):
+    app, lock, inside = fastapi.FastAPI(), other.lock("x"), []
+
+    def locked():
+        with lock if shared else other.lock("x") as guard:
+            inside.append(guard)
+            yield guard
+            inside.remove(guard)
+
+    @app.get("/", dependencies=[fastapi.Depends(locked)])
+    def holders():
+        return len(inside)
+
+    async def request():
+        sent = asyncio.Queue()
+        await app({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []}, None, sent.put)
+        return sent.get_nowait()["status"], sent.get_nowait()["body"]
+
+    for _ in range(3):
+        assert await asyncio.gather(*(request() for _ in range(12))) == [(200, b"1")] * 12
+    assert other.locks() == []
+
+
+@pytest.mark.parametrize(
+    "manager",
+    [
+        lambda client: client.lock("held"),
+        lambda client: client.rwlock("held").write(),
+        lambda client: client.election("held").campaign("me"),
+        lambda client: client.register("held", "10.0.0.1:80"),
+        lambda client: client.session(60),
+    ],
+    ids=["lock", "rwlock", "election", "registration", "session"],
+)
+async def test_a_cancel_scope_of_anyio_skips_no_release(other, manager):
+    # A cancellation races with the start of the release, so one round proves little.
+    for _ in range(30):
+        with anyio.CancelScope() as scope:
+            async with manager(other.aio) as kept:
+                if isinstance(kept, keystead.AsyncSession):
+                    await kept.put("held/session", "")
+                scope.cancel()
+                await anyio.sleep_forever()
+        until(lambda: not other.range(prefix="held/").kvs, "release")
+
+
+async def test_a_cancel_scope_of_anyio_skips_no_result_of_a_job(other):
+    for number in range(30):
+        with anyio.CancelScope() as scope:
+            async with other.aio.job(f"report-{number}", every="1h"):
+                scope.cancel()
+                await anyio.sleep_forever()
+        until(lambda: {status.state for status in other.jobs()} == {"finished"}, "result")
+
+
+async def test_a_lock_that_arrives_together_with_a_cancellation_is_released(other):
+    taking = other.aio.lock("x").lock()
+    future = taking.send(None)
+    while not future.done():
+        await asyncio.sleep(0.01)
+    del future
+    with pytest.raises(asyncio.CancelledError) as kept:
+        taking.throw(asyncio.CancelledError())
+    until(lambda: other.locks() == [], "release")
+    assert kept.traceback

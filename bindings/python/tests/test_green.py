@@ -1,0 +1,114 @@
+"""The sync client under gevent and eventlet. Each test runs its program in a process of its own."""
+
+import textwrap
+
+import pytest
+from test_processes import run
+
+PATCHES = {
+    "gevent": "from gevent import monkey; monkey.patch_all(); import gevent as green",
+    "gevent-unpatched": "import gevent as green",
+    "eventlet": "import warnings; warnings.simplefilter('ignore'); import eventlet as green; green.monkey_patch()",
+}
+CONNECT = """
+import os, sys, keystead
+client = keystead.Client(sys.argv[1], namespace=sys.argv[2])
+"""
+WAITING = """
+def until(condition):
+    while not condition():
+        green.sleep(0.01)
+
+def result(thread):
+    return thread.get() if green.__name__ == "gevent" else thread.wait()
+"""
+
+
+@pytest.fixture(params=[*PATCHES, "gevent-after-connecting"])
+def green(request, keystead_member, prefix):
+    """Runs a program that has `client` and the library as `green`."""
+    start = [PATCHES[request.param], CONNECT] if request.param in PATCHES else [CONNECT, PATCHES["gevent"]]
+    quiet = "import warnings; warnings.filterwarnings('ignore', 'Monkey-patching ssl')"
+    return lambda program: run(
+        "\n".join([quiet, *start, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix
+    )
+
+
+def test_every_waiting_call_lets_other_green_threads_run(green):
+    told = green("""
+        def locked():
+            with client.lock("x"):
+                return "locked"
+
+        def descriptors():
+            return len(os.listdir("/proc/self/fd"))
+
+        watch, changes = client.watch("k"), client.cache("k").subscribe()
+        changes.next()
+        with client.lock("x"):
+            before = descriptors()
+            threads = [green.spawn(call) for call in [watch.next, changes.next, client.queue("q").dequeue, *[locked] * 30]]
+            until(lambda: len(client.range(prefix="x/")) == 31)
+            assert descriptors() < before + 15
+            client.put("k", "v")
+            client.queue("q").enqueue("item")
+            until(lambda: all(thread.dead for thread in threads[:3]))
+        print([result(thread) for thread in threads].count("locked"))
+        try:
+            client.put("k", "v", lease=1)
+        except keystead.LeaseNotFound:
+            print("refused")
+        """)
+    assert told == ["30", "refused"]
+
+
+def test_a_timeout_cancels_a_wait_but_no_release(green):
+    told = green("""
+        held = keystead.Client(sys.argv[1], namespace=sys.argv[2]).lock("x").lock()
+        with green.Timeout(0.05, False), client.lock("x", timeout=60):
+            print("taken")
+        until(lambda: len(client.range(prefix="x/")) == 1)
+        held.unlock()
+        for _ in range(20):
+            guard = client.lock("x", timeout=60).lock()
+            with green.Timeout(0, False):
+                guard.unlock()
+            until(lambda: not client.range(prefix="x/").kvs)
+        if green.__name__ == "gevent":
+            # The client leaves no green thread that keeps the program alive.
+            green.wait()
+        print("free")
+        """)
+    assert told == ["free"]
+
+
+def test_records_are_logged_while_green_threads_run(green):
+    told = green("""
+        import logging
+        records = []
+        logging.getLogger("keystead").addFilter(lambda record: records.append(record.getMessage()))
+        with client.register("s", "10.0.0.1:1") as registration:
+            client.revoke(client.get(registration.key).lease)
+            until(lambda: any("a registration was lost" in record for record in records))
+        print("logged")
+        """)
+    assert told == ["logged"]
+
+
+def test_a_forked_child_takes_no_result_from_its_parent(keystead_member, prefix):
+    program = """
+        watch = client.watch("k")
+        def read():
+            try:
+                return watch.next().events[0].value.decode()
+            except keystead.Forked:
+                return "forked"
+        reading = green.spawn(read)
+        client.get("k")
+        if (child := os.fork()) == 0:
+            client.put("k", "written")
+            os._exit(0)
+        print(result(reading), os.waitpid(child, 0)[1])
+        """
+    program = "\n".join([PATCHES["gevent"], CONNECT, WAITING, textwrap.dedent(program)])
+    assert run(program, keystead_member.url, prefix) == ["written", "0"]

@@ -1,0 +1,148 @@
+"""Mistakes that would leave a program without its lock, or waiting for itself, are reported."""
+
+import asyncio
+import contextlib
+import inspect
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from servers import until
+
+import keystead
+
+pytestmark = pytest.mark.filterwarnings("error")
+
+TAKE = {
+    "lock": lambda client: client.lock("x").lock(),
+    "try_lock": lambda client: client.try_lock("x"),
+    "write": lambda client: client.rwlock("x").write(),
+    "permit": lambda client: client.semaphore("x", 2).try_acquire(),
+    "campaign": lambda client: client.election("x").campaign("me"),
+    "register": lambda client: client.register("x", "10.0.0.1:80"),
+    "session": lambda client: client.session(60),
+}
+
+
+@pytest.fixture
+def member(keystead_member):
+    return keystead_member
+
+
+@pytest.mark.parametrize("name", TAKE)
+def test_a_result_that_is_not_kept_warns_where_it_was_acquired(face, client, other, name):
+    with pytest.warns(keystead.DroppedWarning, match="no reference to it is left") as warned:
+        face.do(TAKE[name](client))
+    assert [(each.filename, each.lineno) for each in warned] == [(__file__, TAKE[name].__code__.co_firstlineno)]
+    until(lambda: not other.range(prefix="x/").kvs, "release")
+
+
+@pytest.mark.parametrize("name", TAKE)
+def test_what_has_ended_is_dropped_without_a_warning(other, name, recwarn):
+    with TAKE[name](other):
+        pass
+    kept = TAKE[name](other)
+    other.close()
+    del kept
+    assert not recwarn.list
+
+
+def test_a_session_that_a_lock_keeps_is_dropped_without_a_warning(other, recwarn):
+    with other.lock("x", session=other.session(60)) as guard:
+        guard.put("k", "v")
+    assert not recwarn.list
+
+
+def test_a_lock_object_that_is_dropped_after_acquire_warns(other):
+    with pytest.warns(keystead.DroppedWarning, match="the lock b'x' is released"):
+        other.lock("x").acquire()
+
+
+def test_a_block_that_asks_for_its_own_lock_raises_deadlock(other):
+    line = inspect.currentframe().f_lineno + 1
+    with other.lock("a/x") as guard:
+        with pytest.raises(keystead.Deadlock, match=f"holds the lock 'a/x', taken at {__file__}:{line},"):
+            other.lock("a/x").lock()
+        with pytest.raises(keystead.LockTimeout):
+            other.lock("a/x").lock(timeout="10ms")
+        with other.namespace("b/").lock("a/x"):
+            assert guard.held
+    with pytest.raises(keystead.Deadlock), other.lock("x"), other.lock("x"):
+        pass
+    assert other.locks() == []
+
+
+def test_a_block_whose_key_was_deleted_may_ask_again(other):
+    with contextlib.suppress(keystead.LockLost), other.lock("x") as lost:
+        other.delete(lost.key)
+        with other.lock("x") as guard:
+            guard.put("k", "v")
+    assert other.get("k")
+
+
+def test_every_form_of_a_block_raises_deadlock(other):
+    lock, table, permits = other.lock("x"), other.rwlock("table"), other.semaphore("permits", 2)
+
+    @lock
+    def recursive():
+        recursive()
+
+    @contextlib.contextmanager
+    def wrapped():
+        with lock:
+            yield
+
+    with pytest.raises(keystead.Deadlock):
+        recursive()
+    with wrapped(), pytest.raises(keystead.Deadlock), wrapped():
+        pass
+    lock.acquire()
+    with pytest.raises(keystead.Deadlock):
+        lock.acquire()
+    lock.release()
+    with table.read(), table.read(), pytest.raises(keystead.Deadlock):
+        table.write()
+    with table.write(), pytest.raises(keystead.Deadlock):
+        table.read()
+    with permits.acquire(), permits.acquire(), pytest.raises(keystead.Deadlock):
+        permits.acquire()
+    with other.election("e").campaign("me"), pytest.raises(keystead.Deadlock):
+        other.election("e").campaign("me")
+
+
+async def test_a_task_may_wait_for_its_creator_but_not_for_itself(other):
+    lock = other.aio.lock("x")
+    async with lock:
+        with pytest.raises(keystead.Deadlock):
+            await lock.lock()
+        waiting = asyncio.create_task(lock.lock())
+        while len(other.range(prefix="x/")) < 2 and not waiting.done():
+            await asyncio.sleep(0.01)
+    await (await waiting).unlock()
+
+
+def release_when_awaited(client, release):
+    def work():
+        until(lambda: len(client.range(prefix="x/")) == 2, "waiter")
+        release()
+
+    thread = threading.Thread(target=work)
+    thread.start()
+    return thread
+
+
+def test_a_guard_that_may_have_been_handed_on_only_warns(other):
+    guard = other.lock("x").lock()
+    releasing = release_when_awaited(other, guard.unlock)
+    with pytest.warns(RuntimeWarning, match="would wait for itself unless"), other.lock("x"):
+        releasing.join()
+
+
+def test_the_thread_of_a_pool_may_wait_for_its_earlier_job(other):
+    lock = other.lock("x")
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(lock.acquire).result()
+        releasing = release_when_awaited(other, lock.release)
+        assert pool.submit(lock.acquire).result()
+    releasing.join()
+    lock.release()
