@@ -37,4 +37,4 @@ if __name__ == "__main__":
     host, port = sys.argv[1].rsplit(":", 1)
     # The workers share one address, so their supervisor registers it.
     with client.sync.register("services/counter", f"{host}:{port}"):
-        uvicorn.run("app:app", host=host, port=int(port), workers=2)
+        uvicorn.run("app:app", host=host, port=int(port), workers=2, timeout_worker_healthcheck=60)

@@ -11,7 +11,7 @@ from servers import until
 
 import keystead
 
-pytestmark = pytest.mark.filterwarnings("error")
+pytestmark = pytest.mark.filterwarnings("error:the caller already holds")
 
 TAKE = {
     "lock": lambda client: client.lock("x").lock(),
@@ -29,11 +29,16 @@ def member(keystead_member):
     return keystead_member
 
 
+def lines(warned):
+    """The lines of this file that were warned about. The garbage of other tests may warn meanwhile."""
+    return [each.lineno for each in warned if each.filename == __file__]
+
+
 @pytest.mark.parametrize("name", TAKE)
 def test_a_result_that_is_not_kept_warns_where_it_was_acquired(face, client, other, name):
     with pytest.warns(keystead.DroppedWarning, match="no reference to it is left") as warned:
         face.do(TAKE[name](client))
-    assert [(each.filename, each.lineno) for each in warned] == [(__file__, TAKE[name].__code__.co_firstlineno)]
+    assert lines(warned) == [TAKE[name].__code__.co_firstlineno]
     until(lambda: not other.range(prefix="x/").kvs, "release")
 
 
@@ -44,13 +49,13 @@ def test_what_has_ended_is_dropped_without_a_warning(other, name, recwarn):
     kept = TAKE[name](other)
     other.close()
     del kept
-    assert not recwarn.list
+    assert not lines(recwarn)
 
 
 def test_a_session_that_a_lock_keeps_is_dropped_without_a_warning(other, recwarn):
     with other.lock("x", session=other.session(60)) as guard:
         guard.put("k", "v")
-    assert not recwarn.list
+    assert not lines(recwarn)
 
 
 def test_a_lock_object_that_is_dropped_after_acquire_warns(other):
