@@ -89,7 +89,7 @@ async fn a_leader_without_a_quorum_steps_down_and_that_time_does_not_count_for_l
 }
 
 /// A TTL that does not expire during the test.
-const LONG_TTL_SECS: i64 = 600;
+pub(super) const LONG_TTL_SECS: i64 = 600;
 /// How much of the TTL has passed when the leader changes, and how much of that a checkpoint must preserve at least.
 const AGE_SECS: i64 = 5;
 const MIN_CHECKPOINT_SECS: i64 = 2;
@@ -125,7 +125,7 @@ async fn a_new_leader_continues_from_a_checkpoint_until_the_lease_is_renewed() {
     }
 }
 
-async fn grant_long(cluster: &Cluster) -> i64 {
+pub(super) async fn grant_long(cluster: &Cluster) -> i64 {
     let request = LeaseGrantRequest {
         ttl: LONG_TTL_SECS,
         id: 0,

@@ -2,7 +2,7 @@
 
 use keystead_tests::{Cluster, Kind, Link, keep_alive};
 
-use super::leader::{TTL_SECS, grant};
+use super::leases::{LONG_TTL_SECS, grant_long};
 use super::{TIMING, eventually, get, on_each, put_eventually};
 
 async fn assert_serves(cluster: &Cluster, member: usize) {
@@ -24,14 +24,14 @@ async fn followers_serve_while_the_port_of_their_leader_stalls() {
     on_each(async |cluster| {
         let leader = cluster.leader().await;
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
-        let lease = grant(cluster, leader, "kept").await;
+        let lease = grant_long(cluster).await;
         for follower in followers {
             cluster.network().stall_dials(follower, leader);
         }
         let ttl = eventually("a renewal", async || {
             keep_alive(cluster.channel(followers[0]), lease).await.ok()
         });
-        assert_eq!(ttl.await, TTL_SECS);
+        assert_eq!(ttl.await, LONG_TTL_SECS);
         for follower in followers {
             assert_serves(cluster, follower).await;
         }
