@@ -85,8 +85,19 @@ impl Call {
     /// arrived, and `then` runs at once; otherwise it runs in a task of its own. A call without a
     /// message is refused.
     pub fn unary(mut self, then: impl FnOnce(Bytes, Metadata, Reply) + 'static) {
-        self.incoming = self.incoming.of_unary();
+        self.incoming.expect_unary();
         self.with_message(GrpcStatus::NO_MESSAGE, then);
+    }
+
+    /// Reads what has arrived of a unary call's message. Ready when [`Call::unary`] will not wait.
+    pub fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.incoming.expect_unary();
+        self.incoming.poll_prefetch(cx)
+    }
+
+    /// Waits while too many answers of the call's connection are unsent.
+    pub async fn room_for_answer(&self) {
+        self.reply.backlog.room().await;
     }
 
     /// Like [`Call::unary`], for a call that is answered with a stream. grpc-go has other errors for these.

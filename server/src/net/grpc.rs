@@ -48,6 +48,8 @@ pub struct Metadata {
 pub struct Incoming {
     body: RecvStream,
     deframer: Deframer,
+    /// The result of the next read, after [`Incoming::poll_prefetch`].
+    prefetched: Option<Result<Option<Bytes>, GrpcStatus>>,
     /// The status code for a call whose last message is incomplete.
     cut_short: Code,
     meter: ReceivedMeter,
@@ -74,6 +76,7 @@ impl Incoming {
         Self {
             body,
             deframer: Deframer::new(limit_bytes, gzip),
+            prefetched: None,
             cut_short: Code::Internal,
             meter: ReceivedMeter::default(),
         }
@@ -85,11 +88,14 @@ impl Incoming {
     }
 
     /// Changes the status code for incomplete messages to that of grpc-go for unary calls.
-    pub(super) fn of_unary(self) -> Self {
-        Self {
-            cut_short: Code::Unknown,
-            ..self
-        }
+    pub(super) fn expect_unary(&mut self) {
+        self.cut_short = Code::Unknown;
+    }
+
+    /// Reads the next message and keeps it for [`Incoming::message`]. Ready when that call will not wait.
+    pub(super) fn poll_prefetch(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.prefetched = Some(ready!(self.poll_message(cx)));
+        Poll::Ready(())
     }
 
     /// Returns the payload of the next message, or None when the client has closed its side.
@@ -106,6 +112,9 @@ impl Incoming {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Option<Bytes>, GrpcStatus>> {
+        if let Some(prefetched) = self.prefetched.take() {
+            return Poll::Ready(prefetched);
+        }
         loop {
             if let Some(message) = self.deframer.next()? {
                 self.meter.count(&message);

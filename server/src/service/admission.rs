@@ -1,9 +1,10 @@
 //! Slows writers down while the queue of proposals is full.
 //!
-//! A call that writes waits here before its message is read. HTTP/2's flow control then stops its client, so the waiting requests
-//! of a connection take at most its window. Calls are admitted in the order of their arrival, and none is refused.
+//! The message of a call that writes is read only while the queue has room. Otherwise HTTP/2's flow control stops its client.
+//! Calls take turns in the order of their arrival, and none is refused.
 
 use std::future::poll_fn;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use keystead_raft::{Consensus, Urgency};
@@ -29,18 +30,17 @@ impl Admission {
         }
     }
 
-    /// Returns the call's urgency if it must wait.
-    pub(super) fn must_wait(&self, call: &Call) -> Option<Urgency> {
-        let is_open = |urgency| {
-            self.consensus.has_room(urgency) && self.turn(urgency).available_permits() > 0
-        };
-        if is_open(Urgency::Bulk) && is_open(Urgency::Normal) {
-            return None;
-        }
-        urgency(call.path()).filter(|urgency| !is_open(*urgency))
+    /// Returns the call's urgency if it must wait, for room or for the rest of its message.
+    pub(super) fn must_wait(&self, call: &mut Call) -> Option<Urgency> {
+        let urgency = urgency(call.path())?;
+        let mut unregistered = Context::from_waker(Waker::noop());
+        let is_ready = self.consensus.has_room(urgency)
+            && self.turn(urgency).available_permits() > 0
+            && call.poll_message(&mut unregistered).is_ready();
+        (!is_ready).then_some(urgency)
     }
 
-    /// Waits for the call's turn, and subtracts that time from its timeout. The next call waits until the permit is dropped.
+    /// Reads the call's message, and subtracts that time from its timeout. The next call waits until the permit is dropped.
     ///
     /// # Errors
     /// CANCELLED or DEADLINE_EXCEEDED when the client stops waiting.
@@ -50,18 +50,40 @@ impl Admission {
         urgency: Urgency,
     ) -> Result<SemaphorePermit<'_>, GrpcStatus> {
         let (arrived, limit) = (Instant::now(), call.metadata.timeout);
-        let turn = async {
-            let permit = self.turn(urgency).acquire().await;
-            self.consensus.room(urgency).await;
-            permit.expect("the semaphore is never closed")
-        };
-        let permit = tokio::select! {
-            biased;
-            _ = poll_fn(|cx| call.poll_closed(cx)) => return Err(GrpcStatus::cancelled()),
-            permit = timeout(limit.unwrap_or(Duration::MAX), turn) => permit,
-        };
+        let read = timeout(limit.unwrap_or(Duration::MAX), self.read(call, urgency)).await;
         call.metadata.timeout = limit.map(|limit| limit.saturating_sub(arrived.elapsed()));
-        permit.map_err(|_| GrpcStatus::deadline_exceeded())
+        read.map_err(|_| GrpcStatus::deadline_exceeded())?
+    }
+
+    /// A call gives up its turn while it waits for more of its message, so a slow client delays no other.
+    async fn read(
+        &self,
+        call: &mut Call,
+        urgency: Urgency,
+    ) -> Result<SemaphorePermit<'_>, GrpcStatus> {
+        loop {
+            call.room_for_answer().await;
+            let permit = tokio::select! {
+                biased;
+                _ = poll_fn(|cx| call.poll_closed(cx)) => return Err(GrpcStatus::cancelled()),
+                permit = self.next_turn(urgency) => permit,
+            };
+            if poll_fn(|cx| Poll::Ready(call.poll_message(cx)))
+                .await
+                .is_ready()
+            {
+                return Ok(permit);
+            }
+            drop(permit);
+            // The stream wakes this task when more has arrived.
+            futures::pending!();
+        }
+    }
+
+    async fn next_turn(&self, urgency: Urgency) -> SemaphorePermit<'_> {
+        let permit = self.turn(urgency).acquire().await;
+        self.consensus.room(urgency).await;
+        permit.expect("the semaphore is never closed")
     }
 
     fn turn(&self, urgency: Urgency) -> &Semaphore {

@@ -239,7 +239,7 @@ impl Handler for Services {
         if let Err(refusal) = self.check(&call) {
             return call.refuse(&refusal.into());
         }
-        let Some(urgency) = self.admission.must_wait(&call) else {
+        let Some(urgency) = self.admission.must_wait(&mut call) else {
             return self.route(call);
         };
         let services = self.clone();
