@@ -1,4 +1,4 @@
-//! Keeps the library loaded once it is, because its threads never end.
+//! Keeps the library loaded once it is, because its exit handler stays registered and the JVM closes its handle at once.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

@@ -20,7 +20,11 @@
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <kotlin.version>2.3.21</kotlin.version>
-    <coroutines.version>1.11.0</coroutines.version>
+    <!-- The jar uses nothing newer than Kotlin 1.9.25 and coroutines 1.8.1, which Spring Boot 3.5 pins. -->
+    <kotlin.api>1.9</kotlin.api>
+    <coroutines.version>1.8.1</coroutines.version>
+    <!-- What a project gets that names no version itself. Code from newer compilers needs 2.1. `check` tests with 1.9.25. -->
+    <stdlib.version>2.1.21</stdlib.version>
     <junit.version>5.14.4</junit.version>
     <java.release>17</java.release>
     <skipTests>false</skipTests>
@@ -30,11 +34,11 @@
     <dependency>
       <groupId>org.jetbrains.kotlin</groupId>
       <artifactId>kotlin-stdlib</artifactId>
-      <version>${kotlin.version}</version>
+      <version>${stdlib.version}</version>
     </dependency>
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
-      <artifactId>kotlinx-coroutines-core</artifactId>
+      <artifactId>kotlinx-coroutines-core-jvm</artifactId>
       <version>${coroutines.version}</version>
     </dependency>
     <dependency>
@@ -91,7 +95,11 @@
         <version>${kotlin.version}</version>
         <configuration>
           <jvmTarget>${java.release}</jvmTarget>
+          <!-- A compiler reads classes of the next version, so that of 1.9 reads these. -->
+          <languageVersion>2.0</languageVersion>
+          <apiVersion>${kotlin.api}</apiVersion>
           <args>
+            <arg>-Xsuppress-version-warnings</arg>
             <arg>-Xexplicit-api=strict</arg>
             <arg>-Werror</arg>
           </args>
@@ -114,7 +122,7 @@
             <goals><goal>test-compile</goal></goals>
             <configuration>
               <sourceDirs><sourceDir>src/test/kotlin</sourceDir></sourceDirs>
-              <args combine.self="override"/>
+              <args combine.self="override"><arg>-Xsuppress-version-warnings</arg></args>
             </configuration>
           </execution>
         </executions>
@@ -122,12 +130,23 @@
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.14.1</version>
-        <configuration><release>${java.release}</release></configuration>
+        <configuration>
+          <release>${java.release}</release>
+          <useModulePath>false</useModulePath>
+        </configuration>
+        <executions>
+          <execution>
+            <id>default-compile</id>
+            <!-- In src/main/java the Kotlin compiler would see the module twice from the second build on. -->
+            <configuration><compileSourceRoots><root>${project.basedir}/src/main/module</root></compileSourceRoots></configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.5</version>
         <configuration>
+          <useModulePath>false</useModulePath>
           <environmentVariables><KEYSTEAD_BIN>${project.build.directory}/keystead</KEYSTEAD_BIN></environmentVariables>
         </configuration>
       </plugin>

@@ -1,7 +1,9 @@
 //! The calls under way, from packed requests to packed replies.
 
 use std::collections::HashMap;
+use std::io;
 use std::os::fd::BorrowedFd;
+use std::os::unix::net::UnixDatagram;
 use std::sync::{Arc, LazyLock};
 
 use keystead_facade::locks::Mutex;
@@ -26,14 +28,29 @@ struct Calls {
     replies: Arc<Completions<Settled>>,
     /// By their tokens, which the program chooses. A call is removed when it is cancelled or its reply is written.
     running: Mutex<HashMap<i64, Op>>,
+    /// Replies that do not come from the I/O thread, because it is not running.
+    direct: Mutex<Vec<u8>>,
+    /// A datagram into the first socket wakes the thread that waits for replies.
+    wake: (UnixDatagram, UnixDatagram),
 }
 
-static CALLS: LazyLock<Calls> = LazyLock::new(|| Calls {
-    replies: Arc::new(
-        Completions::new().expect("a process that starts a client has a free file descriptor"),
-    ),
-    running: Mutex::default(),
+static CALLS: LazyLock<Calls> = LazyLock::new(|| {
+    Calls::new().expect("a process that starts a client has free file descriptors")
 });
+
+impl Calls {
+    fn new() -> io::Result<Calls> {
+        let wake = UnixDatagram::pair()?;
+        wake.0.set_nonblocking(true)?;
+        wake.1.set_nonblocking(true)?;
+        Ok(Calls {
+            replies: Arc::new(Completions::new()?),
+            running: Mutex::default(),
+            direct: Mutex::default(),
+            wake,
+        })
+    }
+}
 
 /// Handles packed requests. Each has a token, the name of a method, and its arguments. The names `cancel` and `close` end the call with the
 /// token, and the object whose handle is in its place.
@@ -55,16 +72,27 @@ pub(crate) fn submit(requests: &[u8]) {
                 }
             }
             "close" => closed.push(token),
-            _ => {
-                // It fails only when the process exits: the first client has started the runtime.
-                if let Ok(op) = method::prepare(name, &mut request).submit(&CALLS.replies, token) {
+            _ => match method::prepare(name, &mut request).submit(&CALLS.replies, token) {
+                Ok(op) => {
                     running.insert(token, op);
                 }
-            }
+                Err(error) => reply_directly(token, Err(error)),
+            },
         }
     }
     drop(running);
     closed.into_iter().for_each(objects::remove);
+}
+
+/// Ends one [`wait`] with a reply that belongs to no call.
+pub(crate) fn interrupt() {
+    reply_directly(0, Ok(()));
+}
+
+fn reply_directly(token: i64, result: Result<()>) {
+    Reply::write(&mut CALLS.direct.lock(), token, |_| result);
+    // It fails if the socket is full, which wakes the thread too.
+    let _ = CALLS.wake.0.send(&[0]);
 }
 
 /// Blocks until there are results and returns their replies. Results of cancelled calls are dropped.
@@ -73,8 +101,16 @@ pub(crate) fn wait() -> Vec<u8> {
     while replies.is_empty() {
         // SAFETY: `CALLS` is static, so the descriptor stays open.
         let descriptor = unsafe { BorrowedFd::borrow_raw(CALLS.replies.descriptor()) };
+        let mut awaited = [
+            PollFd::new(&descriptor, PollFlags::IN),
+            PollFd::new(&CALLS.wake.1, PollFlags::IN),
+        ];
         // A signal interrupts the wait, which then begins again.
-        let _ = poll(&mut [PollFd::new(&descriptor, PollFlags::IN)], None);
+        let _ = poll(&mut awaited, None);
+        if !awaited[1].revents().is_empty() {
+            while CALLS.wake.1.recv(&mut [0]).is_ok() {}
+            replies.append(&mut CALLS.direct.lock());
+        }
         let mut settled = CALLS.replies.take();
         let mut running = CALLS.running.lock();
         settled.retain(|settled| running.remove(&settled.token).is_some());

@@ -1,6 +1,6 @@
 //! The client: connecting, views with other options, closing.
 
-use keystead_facade::{Client, Connect, Result, call_options, runtime};
+use keystead_facade::{Client, Connect, Result, call_options, logs, runtime};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
@@ -40,6 +40,7 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
 
 fn open(args: &mut Arguments<'_>) -> Result<Method> {
     runtime::shut_down_at_exit();
+    logs::collect();
     let connect = Connect {
         endpoints: args.optional(|args| args.list(Arguments::text))?,
         from_env: args.flag()?,

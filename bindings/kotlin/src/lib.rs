@@ -33,6 +33,7 @@ mod reply;
 mod server;
 mod session;
 mod stm;
+mod threads;
 mod txn;
 mod update;
 mod watch;

@@ -11,7 +11,7 @@ use crate::objects;
 use crate::reply::{Answer, Reply};
 use crate::{
     auth, cache, client, cluster, election, job, kv, lease, lock, maintenance, recipes, registry,
-    server, session, stm, txn, update, watch,
+    server, session, stm, threads, txn, update, watch,
 };
 
 /// What a method returns.
@@ -110,6 +110,7 @@ fn find(name: &str, request: &mut Arguments<'_>) -> Result<Method> {
         "Cluster" => cluster::method(verb, request)?,
         "Auth" => auth::method(verb, request)?,
         "Server" => server::method(verb, request)?,
+        "Threads" => threads::method(verb),
         "Objects" => Some(Method::now(objects::count())),
         _ => None,
     };

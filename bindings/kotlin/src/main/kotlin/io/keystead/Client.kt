@@ -1,16 +1,17 @@
 package io.keystead
 
-import io.keystead.internal.Calls
+import io.keystead.internal.Connection
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
+import io.keystead.internal.Threads
 import io.keystead.internal.await
-import io.keystead.internal.done
 import io.keystead.internal.now
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
-import java.util.concurrent.CountDownLatch
+import kotlinx.coroutines.future.await
 import java.util.concurrent.TimeUnit
+import java.util.concurrent.TimeoutException
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
 
@@ -27,7 +28,12 @@ import kotlin.time.Duration.Companion.seconds
  * }
  * ```
  */
-public class Client private constructor(reply: Reply) : AutoCloseable {
+public class Client private constructor(
+    reply: Reply,
+    internal val connection: Connection,
+    /** The namespace that this view adds to that of its options. */
+    internal val prefix: String,
+) : AutoCloseable {
     private val handle = Handle(reply.handle, "client")
 
     /** The endpoints that the client was created with. */
@@ -40,7 +46,10 @@ public class Client private constructor(reply: Reply) : AutoCloseable {
     public constructor(vararg endpoints: String, options: ClientOptions.() -> Unit = {}) :
         this(endpoints.asList(), ClientOptions().apply(options))
 
-    internal constructor(endpoints: List<String>, options: ClientOptions) : this(options.request(endpoints).now { this })
+    internal constructor(endpoints: List<String>, options: ClientOptions) :
+        this(Connection.open { options.request(endpoints).now { this } }, prefix = "")
+
+    private constructor(opened: Pair<Connection, Reply>, prefix: String) : this(opened.second, opened.first, prefix)
 
     /** Reads a key. Null if it does not exist. */
     public suspend fun get(key: Bytes): KeyValue? = request("Kv.get").bytes(key).await { optional { KeyValue.read(this) } }
@@ -167,7 +176,10 @@ public class Client private constructor(reply: Reply) : AutoCloseable {
     public suspend fun cache(keys: Keys, mostBytes: Long = 0): Cache = Cache.open(request("Cache.open").long(mostBytes).keys(keys), keys)
 
     /** Grants a lease and keeps it alive until the session is closed. */
-    public suspend fun session(ttl: Duration = 10.seconds): Session = request("Session.open").duration(ttl).await { Session(this) }
+    public suspend fun session(ttl: Duration = 10.seconds): Session {
+        val leak = connection.leak("a session", "It ends now, or with the last lock that it holds, and its keys are deleted.")
+        return request("Session.open").duration(ttl).await { Session(this, leak) }
+    }
 
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
     public suspend fun lease(ttl: Duration): Lease = request("Lease.grant").duration(ttl).await { Lease(this@Client, this) }
@@ -221,11 +233,16 @@ public class Client private constructor(reply: Reply) : AutoCloseable {
      *
      * @param ttl how long the endpoint stays registered after this process has died
      */
-    public suspend fun register(service: String, endpoint: Endpoint, ttl: Duration = 10.seconds): Registration =
-        endpoint.write(request("Registry.register").text(service)).duration(ttl).await { Registration(this) }
+    public suspend fun register(service: String, endpoint: Endpoint, ttl: Duration = 10.seconds): Registration {
+        val leak = connection.leak("the registration of \"$service\"", "The endpoint is withdrawn now.")
+        return endpoint.write(request("Registry.register").text(service)).duration(ttl).await { Registration(this, leak) }
+    }
 
     /** Follows the registered endpoints of a service. */
-    public suspend fun resolve(service: String): Resolver = request("Registry.resolve").text(service).await { Resolver(this) }
+    public suspend fun resolve(service: String): Resolver {
+        val leak = connection.leak("the resolver of \"$service\"", "Its listeners and flows get no more changes.")
+        return request("Registry.resolve").text(service).await { Resolver(this, leak) }
+    }
 
     /** Status, defragmentation, alarms and snapshots. */
     public val maintenance: Maintenance get() = Maintenance(this)
@@ -237,41 +254,42 @@ public class Client private constructor(reply: Reply) : AutoCloseable {
     public val auth: Auth get() = Auth(this)
 
     /** A client of one endpoint only, with a connection of its own and otherwise the same options. */
-    public suspend fun at(endpoint: String): Client = request("Client.at").text(endpoint).await { Client(this) }
+    public suspend fun at(endpoint: String): Client = Client(Connection.open { request("Client.at").text(endpoint).await { this } }, prefix)
 
     /** Reads the members' client URLs from the cluster and uses them as endpoints from now on. */
     public suspend fun syncEndpoints(): List<String> = request("Client.syncEndpoints").await { list { text() } }
 
     /** The same client, limited to the keys that start with [prefix]. Closing either closes both. */
-    public fun namespace(prefix: String): Client = request("Client.namespace").text(prefix).now { Client(this) }
+    public fun namespace(prefix: String): Client = view(request("Client.namespace").text(prefix), this.prefix + prefix)
 
     /** The same client with other call options. Closing either closes both. */
     public fun withOptions(deadline: Duration? = null, requiresLeader: Boolean? = null): Client =
-        request("Client.withOptions").optional(deadline) { duration(it) }.optional(requiresLeader) { flag(it) }.now { Client(this) }
+        view(request("Client.withOptions").optional(deadline) { duration(it) }.optional(requiresLeader) { flag(it) }, prefix)
+
+    private fun view(request: Request, prefix: String) = request.now { Client(this, connection, prefix) }
 
     /** Whether the client was closed. */
     public val closed: Boolean get() = handle.isClosed || request("Client.isClosed").now { flag() }
 
-    /** Closes the client, and ends its sessions, which takes a second at most. Later calls fail. Closing it again does nothing. */
-    public suspend fun shutdown() {
-        if (handle.isClosed) return
-        request("Client.close").done()
-        handle.close()
-    }
+    /**
+     * Closes the client, and ends its sessions, which takes a second at most and continues if the coroutine is cancelled. Later calls fail.
+     * Closing it again does nothing. The library's threads end with the last client.
+     */
+    public suspend fun shutdown(): Unit = startClosing().await()
 
-    /** Closes the client like [shutdown], and blocks the thread for a second at most. */
+    /** Closes the client like [shutdown], and blocks the thread until that is done. */
     override fun close() {
-        if (handle.isClosed) return
-        val ended = CountDownLatch(1)
-        Calls.start(request("Client.close")) { ended.countDown() }
         try {
-            ended.await(CLOSE_LIMIT.inWholeMilliseconds, TimeUnit.MILLISECONDS)
-        } catch (_: InterruptedException) {
+            startClosing().get(CLOSE_LIMIT.inWholeMilliseconds, TimeUnit.MILLISECONDS)
+            Threads.awaitEnd()
+        } catch (_: TimeoutException) {
             // The sessions end in the background.
+        } catch (_: InterruptedException) {
             Thread.currentThread().interrupt()
         }
-        handle.close()
     }
+
+    private fun startClosing() = connection.close(handle.number).also { handle.close() }
 
     override fun toString(): String = "Client of ${endpoints.joinToString()}"
 

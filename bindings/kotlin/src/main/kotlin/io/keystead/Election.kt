@@ -1,5 +1,6 @@
 package io.keystead
 
+import io.keystead.internal.Connection
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
@@ -19,8 +20,10 @@ public class Election internal constructor(private val client: Client, public va
      * @param value what observers see, such as the candidate's address
      * @throws LockTimeoutException if it was not elected in time
      */
-    public suspend fun campaign(value: String, timeout: Duration = Duration.INFINITE): Leadership =
-        request("Election.campaign").text(value).limit(timeout).await { Leadership(this) }
+    public suspend fun campaign(value: String, timeout: Duration = Duration.INFINITE): Leadership {
+        val leak = client.guardLeak("the leadership of \"$name\"")
+        return request("Election.campaign").text(value).limit(timeout).await { Leadership(this, leak) }
+    }
 
     /** Runs [body] while leading, and then resigns. If the leadership is lost, [body] is cancelled and this throws [LockLostException]. */
     public suspend fun <T> lead(value: String, body: suspend CoroutineScope.(Leadership) -> T): T = holding(campaign(value), body)
@@ -41,7 +44,7 @@ public class Election internal constructor(private val client: Client, public va
 }
 
 /** A held leadership. */
-public class Leadership internal constructor(reply: Reply) : Guard(reply) {
+public class Leadership internal constructor(reply: Reply, leak: Connection.Leak) : Guard(reply, leak) {
     /** A number that is higher for each later leader. */
     public val term: Long get() = fencingToken
 

@@ -1,21 +1,32 @@
 package io.keystead
 
 import io.keystead.internal.Calls
+import io.keystead.internal.Connection
 import io.keystead.internal.Handle
+import io.keystead.internal.Holders
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
-import io.keystead.internal.done
 import io.keystead.internal.now
+import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.job
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
 
-/** A held lock. Keep a reference to it: the lock of an unreachable guard is released. */
-public open class Guard internal constructor(reply: Reply) : AutoCloseable {
-    private val handle = Handle(reply.handle, "lock")
+/** A held lock. Keep a reference to it: the lock of an unreachable guard is released, with a warning in the log. */
+public open class Guard internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
+    private val handle = handleOfLock(reply.handle, leak)
+    internal val place = leak.place
+
+    /** Set for a [Lock]; see [Holders]. */
+    internal var claim: Holders.Claim? = null
+
+    /** The coroutine or the thread that runs a block, at whose end the lock is released. */
+    @Volatile
+    internal var block: Any? = null
 
     /** Set before the release begins, because [lost] returns then. */
     @Volatile
@@ -75,14 +86,14 @@ public open class Guard internal constructor(reply: Reply) : AutoCloseable {
         Txn().apply(build).write(request("Guard.txn")).await { TxnResult.read(this) }
 
     /**
-     * Releases the lock. Releasing it again does nothing.
+     * Releases the lock, even if the coroutine is cancelled. Releasing it again does nothing.
      *
      * @throws LockLostException if it had been lost before
      */
     public suspend fun unlock() {
         val release = release() ?: return
         try {
-            release.done()
+            release.released()
         } finally {
             handle.close()
         }
@@ -95,6 +106,7 @@ public open class Guard internal constructor(reply: Reply) : AutoCloseable {
         handle.close()
     }
 
+    @Synchronized
     private fun release(): Request? = if (released) null else request("Guard.release").also { released = true }
 
     /**
@@ -110,6 +122,20 @@ public open class Guard internal constructor(reply: Reply) : AutoCloseable {
     }
 }
 
+/** Must not refer to the guard. A lock that was lost before needs no warning. */
+private fun handleOfLock(number: Long, leak: Connection.Leak) = Handle(number, "lock") {
+    if (Request("Guard.state").long(number).now { SessionState.read(this) } !is SessionState.Lost) leak.warn()
+}
+
+/** Runs a call that takes a lock. */
+internal suspend fun Request.guard(leak: Connection.Leak): Guard = await { Guard(this, leak) }
+
+/** Runs a call that takes a lock if it is free. */
+internal suspend fun Request.guardIfFree(leak: Connection.Leak): Guard? = await { optional { Guard(this, leak) } }
+
+/** The warning for a guard of [what] that the program does not keep. */
+internal fun Client.guardLeak(what: String) = connection.leak(what, "It is released now, and the program continues without it.")
+
 internal suspend fun <G : Guard, T> holding(guard: G, body: suspend CoroutineScope.(G) -> T): T {
     val result = try {
         coroutineScope {
@@ -117,7 +143,10 @@ internal suspend fun <G : Guard, T> holding(guard: G, body: suspend CoroutineSco
                 val cause = guard.lost()
                 if (!guard.released) throw LockLostException("the lock was lost: ${cause.name.lowercase()}")
             }
-            val result = coroutineScope { body(guard) }
+            val result = coroutineScope {
+                guard.block = coroutineContext.job
+                body(guard)
+            }
             watching.cancel()
             result
         }

@@ -1,12 +1,14 @@
 package io.keystead
 
 import io.keystead.internal.Reply
-import io.keystead.internal.await
+import io.keystead.internal.reportWaitOf
 import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Job
+import kotlin.coroutines.coroutineContext
 import kotlin.time.Duration
 
 /**
- * A lock by name. Go's `concurrency.Mutex` uses the same locks.
+ * A lock by name. It is not reentrant. Go's `concurrency.Mutex` uses the same locks.
  *
  * ```
  * client.lock("locks/report").withLock { guard ->
@@ -21,16 +23,34 @@ public class Lock internal constructor(private val client: Client, public val na
      * @param timeout how long to wait; zero tries once
      * @throws LockTimeoutException if the lock was not free in time
      */
-    public suspend fun lock(timeout: Duration = Duration.INFINITE): Guard = request("Lock.lock").limit(timeout).await { Guard(this) }
+    public suspend fun lock(timeout: Duration = Duration.INFINITE): Guard = lockAs(coroutineContext[Job], timeout)
 
     /** Takes the lock if it is free. */
-    public suspend fun tryLock(): Guard? = request("Lock.tryLock").await { optional { Guard(this) } }
+    public suspend fun tryLock(): Guard? = tryLockAs(coroutineContext[Job])
 
     /** Runs [body] with the lock, as [Guard.hold] does. */
     public suspend fun <T> withLock(timeout: Duration = Duration.INFINITE, body: suspend CoroutineScope.(Guard) -> T): T =
         lock(timeout).hold(body)
 
     override fun toString(): String = "Lock $name"
+
+    internal suspend fun lockAs(caller: Any?, timeout: Duration): Guard {
+        val leak = leak()
+        val own = if (timeout.isInfinite()) holders.guardOf(client.prefix + name, caller) else null
+        if (own != null) {
+            // Only the server knows whether that guard's key was deleted.
+            tryLockAs(caller)?.let { return it }
+            own.reportWaitOf(caller, leak.place)
+        }
+        return request("Lock.lock").limit(timeout).guard(leak).also { holders.add(client.prefix + name, it, caller) }
+    }
+
+    internal suspend fun tryLockAs(caller: Any?): Guard? =
+        request("Lock.tryLock").guardIfFree(leak())?.also { holders.add(client.prefix + name, it, caller) }
+
+    private val holders get() = client.connection.holders
+
+    private fun leak() = client.guardLeak("the lock \"$name\"")
 
     private fun request(method: String) = owner.write(client.request(method).text(name))
 }

@@ -1,10 +1,11 @@
 package io.keystead
 
+import io.keystead.internal.Connection
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
-import io.keystead.internal.done
+import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.coroutineScope
@@ -48,15 +49,17 @@ public class PeriodicJob internal constructor(
      *
      * If the period ends soon, this waits for that, for five minutes at most.
      */
-    public suspend fun start(): JobRun? =
-        client.request("Job.start").text(name).duration(every).flag(retry).await { optional { JobRun(this) } }
+    public suspend fun start(): JobRun? {
+        val leak = client.connection.leak("the run of the job \"$name\"", "The run counts as died now.")
+        return client.request("Job.start").text(name).duration(every).flag(retry).await { optional { JobRun(this, leak) } }
+    }
 
     override fun toString(): String = "PeriodicJob $name"
 }
 
 /** A run of a job, which this process has to itself. Keep a reference to it: an unreachable run counts as died. */
-public class JobRun internal constructor(reply: Reply) : AutoCloseable {
-    private val handle = Handle(reply.handle, "run")
+public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
+    private val handle = Handle(reply.handle, "run", leak::warn)
 
     /** The output to record. Its last 4 KiB are kept. */
     @Volatile
@@ -64,8 +67,7 @@ public class JobRun internal constructor(reply: Reply) : AutoCloseable {
 
     /** Records that the run has ended, with its [output] and an exit code, 0 for success. */
     public suspend fun finish(exitCode: Int = 0) {
-        Request("Job.finish").long(handle.get()).long(exitCode.toLong()).text(output).done()
-        handle.close()
+        Request("Job.finish").long(handle.get()).long(exitCode.toLong()).text(output).released(handle::close)
     }
 
     internal suspend fun finishIfOpen(exitCode: Int) {

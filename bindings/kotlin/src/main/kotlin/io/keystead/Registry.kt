@@ -1,11 +1,13 @@
 package io.keystead
 
+import io.keystead.internal.Connection
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
 import io.keystead.internal.done
 import io.keystead.internal.now
+import io.keystead.internal.released
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.StateFlow
 import kotlinx.coroutines.flow.asStateFlow
@@ -46,8 +48,8 @@ private fun Request.seen(state: RegistrationState): Request? = when (state) {
 }
 
 /** A registered endpoint. Keep a reference to it: an unreachable registration is withdrawn. */
-public class Registration internal constructor(reply: Reply) : AutoCloseable {
-    private val handle = Handle(reply.handle, "registration")
+public class Registration internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
+    private val handle = Handle(reply.handle, "registration", leak::warn)
     private val states = MutableStateFlow(Request("Registry.state").long(reply.handle).now { RegistrationState.read(this) })
 
     /** The registration's key. */
@@ -60,10 +62,9 @@ public class Registration internal constructor(reply: Reply) : AutoCloseable {
         follow(handle, reply.handle, states)
     }
 
-    /** Removes the endpoint from the registry. */
+    /** Removes the endpoint from the registry, even if the coroutine is cancelled. */
     public suspend fun withdraw() {
-        Request("Registry.withdraw").long(handle.get()).done()
-        close()
+        Request("Registry.withdraw").long(handle.get()).released(::close)
     }
 
     /** Removes the endpoint from the registry in the background. */
@@ -84,9 +85,9 @@ public class Registration internal constructor(reply: Reply) : AutoCloseable {
     }
 }
 
-/** The registered endpoints of a service, kept up to date. */
-public class Resolver internal constructor(reply: Reply) : AutoCloseable {
-    private val handle = Handle(reply.handle, "resolver")
+/** The registered endpoints of a service, kept up to date. Keep a reference to it: an unreachable resolver ends. */
+public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
+    private val handle = Handle(reply.handle, "resolver", leak::warn)
     private val found = MutableStateFlow(read(reply.handle))
 
     /** All registered endpoints, in the order of their keys. */

@@ -1,7 +1,6 @@
 package io.keystead
 
 import io.keystead.internal.Request
-import io.keystead.internal.await
 import kotlin.time.Duration
 
 /** A reader-writer lock by name. Use [Guard.hold] to run a function with it. */
@@ -12,10 +11,10 @@ public class RwLock internal constructor(private val client: Client, public val 
      * @param timeout how long to wait; zero tries once
      * @throws LockTimeoutException if a writer held it all the time
      */
-    public suspend fun read(timeout: Duration = Duration.INFINITE): Guard = request("RwLock.read").limit(timeout).await { Guard(this) }
+    public suspend fun read(timeout: Duration = Duration.INFINITE): Guard = request("RwLock.read").limit(timeout).guard(leak())
 
     /** Takes the lock for reading if no writer holds it. */
-    public suspend fun tryRead(): Guard? = request("RwLock.tryRead").await { optional { Guard(this) } }
+    public suspend fun tryRead(): Guard? = request("RwLock.tryRead").guardIfFree(leak())
 
     /**
      * Waits for the lock and takes it for writing.
@@ -23,12 +22,14 @@ public class RwLock internal constructor(private val client: Client, public val 
      * @param timeout how long to wait; zero tries once
      * @throws LockTimeoutException if it was not free in time
      */
-    public suspend fun write(timeout: Duration = Duration.INFINITE): Guard = request("RwLock.write").limit(timeout).await { Guard(this) }
+    public suspend fun write(timeout: Duration = Duration.INFINITE): Guard = request("RwLock.write").limit(timeout).guard(leak())
 
     /** Takes the lock for writing if it is free. */
-    public suspend fun tryWrite(): Guard? = request("RwLock.tryWrite").await { optional { Guard(this) } }
+    public suspend fun tryWrite(): Guard? = request("RwLock.tryWrite").guardIfFree(leak())
 
     override fun toString(): String = "RwLock $name"
+
+    private fun leak() = client.guardLeak("the lock \"$name\"")
 
     private fun request(method: String): Request = owner.write(client.request(method).text(name))
 }

@@ -1,7 +1,6 @@
 package io.keystead
 
 import io.keystead.internal.Request
-import io.keystead.internal.await
 import kotlinx.coroutines.CoroutineScope
 import kotlin.time.Duration
 
@@ -19,16 +18,18 @@ public class Semaphore internal constructor(
      * @throws LockTimeoutException if no permit was free in time
      */
     public suspend fun acquire(timeout: Duration = Duration.INFINITE): Guard =
-        request("Semaphore.acquire").limit(timeout).await { Guard(this) }
+        request("Semaphore.acquire").limit(timeout).guard(leak())
 
     /** Takes a permit if one is free. */
-    public suspend fun tryAcquire(): Guard? = request("Semaphore.tryAcquire").await { optional { Guard(this) } }
+    public suspend fun tryAcquire(): Guard? = request("Semaphore.tryAcquire").guardIfFree(leak())
 
     /** Runs [body] with a permit, as [Guard.hold] does. */
     public suspend fun <T> withPermit(timeout: Duration = Duration.INFINITE, body: suspend CoroutineScope.(Guard) -> T): T =
         acquire(timeout).hold(body)
 
     override fun toString(): String = "Semaphore $name"
+
+    private fun leak() = client.guardLeak("a permit of \"$name\"")
 
     private fun request(method: String): Request = owner.write(client.request(method).text(name)).long(permits.toLong())
 }

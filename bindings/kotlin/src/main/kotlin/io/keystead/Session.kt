@@ -1,11 +1,12 @@
 package io.keystead
 
+import io.keystead.internal.Connection
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
-import io.keystead.internal.done
 import io.keystead.internal.now
+import io.keystead.internal.released
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.StateFlow
 import kotlinx.coroutines.flow.asStateFlow
@@ -59,9 +60,9 @@ public enum class Loss {
 }
 
 /** A lease that the client keeps alive until the session is closed. Keep a reference to it: an unreachable session ends. */
-public class Session internal constructor(reply: Reply) : AutoCloseable {
-    private val handle = Handle(reply.handle, "session")
+public class Session internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
     private val states = MutableStateFlow<SessionState>(SessionState.Active)
+    private val handle = Handle(reply.handle, "session", warnUnlessLost(states, leak))
 
     /** The session's lease. */
     @get:JvmName("getLease")
@@ -93,8 +94,7 @@ public class Session internal constructor(reply: Reply) : AutoCloseable {
     /** Ends the session and deletes the keys that are attached to it. */
     public suspend fun shutdown() {
         if (handle.isClosed) return
-        request("Session.close").done()
-        close()
+        request("Session.close").released(::close)
     }
 
     /** Ends the session in the background. */
@@ -110,9 +110,12 @@ public class Session internal constructor(reply: Reply) : AutoCloseable {
     internal fun handle() = handle.get()
 
     private companion object {
+        fun warnUnlessLost(states: StateFlow<SessionState>, leak: Connection.Leak): () -> Unit =
+            { if (states.value !is SessionState.Lost) leak.warn() }
+
         /** Must not refer to the session, so that an unreachable one is closed. */
         fun follow(handle: Handle, session: Long, states: MutableStateFlow<SessionState>) = handle.follow { reply ->
-            // It fails only when the process exits, which revokes the lease.
+            // It fails only when the last client is closed or the process exits, which revokes the lease.
             val state = if (reply?.failed == true) SessionState.Lost(Loss.REVOKED) else reply?.read { SessionState.read(this) }
             if (state != null) states.value = state
             if (state is SessionState.Lost) null else Request("Session.changed").long(session).flag(state == SessionState.Suspect)

@@ -52,7 +52,7 @@ class ApiTest {
         assertEquals(true, waiting.size > 100)
     }
 
-    private fun methods(name: String) = Class.forName(name).methods.filterNot { it.isSynthetic }
+    private fun methods(name: String) = Class.forName(name).methods.filterNot { it.isSynthetic || it.name.endsWith(INTERNAL) }
 
     /** Names with a value class in their signature have a suffix. */
     private val Method.plainName get() = name.substringBefore('-')
@@ -70,6 +70,9 @@ class ApiTest {
 
     private companion object {
         val NAMES = mapOf("rwlock" to "rwLock", "cancel" to "close")
+
+        /** The suffix of internal functions. */
+        const val INTERNAL = "\$keystead_client"
 
         /** A JVM does not fork. */
         const val FORKS = "a_child_has_a_client_of_its_own"

@@ -1,7 +1,7 @@
 package io.keystead
 
+import io.keystead.async.acquiring
 import io.keystead.async.each
-import io.keystead.async.opening
 import kotlinx.coroutines.flow.flowOf
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
@@ -18,7 +18,7 @@ class FuturesTest {
     fun a_result_that_arrives_while_its_future_is_cancelled_is_closed() {
         lateinit var call: Continuation<AutoCloseable>
         val closed = CountDownLatch(1)
-        assertTrue(opening<AutoCloseable> { suspendCoroutine { call = it } }.cancel(true))
+        assertTrue(acquiring<AutoCloseable>("a lock") { suspendCoroutine { call = it } }.cancel(true))
         call.resume(AutoCloseable(closed::countDown))
         assertTrue(closed.await(60, SECONDS))
     }

@@ -1,7 +1,9 @@
 package io.keystead
 
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
+import kotlinx.coroutines.cancel
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.produceIn
@@ -21,6 +23,34 @@ import kotlin.time.Duration.Companion.seconds
 
 class LockTest(kind: Kind) : Scenarios(kind) {
     private suspend fun keys(prefix: String) = other.range(Keys.prefix(prefix)).kvs.size
+
+    @Test
+    fun a_body_cannot_wait_for_its_own_lock() = scenario {
+        val lock = client.lock("x")
+        failure(ErrorKind.FAILED_PRECONDITION) { lock.withLock { lock.withLock { } } }
+        lock.withLock { guard ->
+            client.namespace("inner/").lock("x").withLock { }
+            guard.unlock()
+            lock.withLock { }
+        }
+    }
+
+    @Test
+    fun a_cancelled_coroutine_still_releases() = scenario {
+        val guard = client.lock("x").lock()
+        val lost = async { guard.lost() }
+        val registration = client.register("api", Endpoint("10.0.0.1:80"))
+        val session = client.session().apply { put("ephemeral", "v") }
+        launch {
+            cancel()
+            runCatching { guard.unlock() }
+            runCatching { registration.withdraw() }
+            runCatching { session.shutdown() }
+        }.join()
+        lost.await()
+        until { client.range(Keys.all).count == 0L }
+        until { registration.state.value == RegistrationState.Withdrawn && session.state.value is SessionState.Lost }
+    }
 
     @Test
     fun a_lease_ends_by_itself() = scenario {

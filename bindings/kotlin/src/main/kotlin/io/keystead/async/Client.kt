@@ -124,7 +124,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Watches keys. The watch has started when the future completes. */
     @JvmOverloads
     public fun openWatch(keys: Keys, options: Consumer<WatchOptions> = Consumer {}): CompletableFuture<Watch> =
-        opening { Watch(client.openWatch(keys, options::accept)) }
+        acquiring("a watch") { Watch(client.openWatch(keys, options::accept)) }
 
     /**
      * Watches keys until the future is cancelled. No change is lost or repeated, and every gap is an event.
@@ -137,13 +137,15 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** Copies keys into this process and keeps the copy up to date. The keys may have [mostBytes], 256 MiB by default. */
     @JvmOverloads
-    public fun cache(keys: Keys, mostBytes: Long = 0): CompletableFuture<Cache> = opening { Cache(client.cache(keys, mostBytes)) }
+    public fun cache(keys: Keys, mostBytes: Long = 0): CompletableFuture<Cache> =
+        acquiring("a cache") { Cache(client.cache(keys, mostBytes)) }
 
     /** Grants a lease of 10 seconds and keeps it alive until the session is closed. */
-    public fun session(): CompletableFuture<Session> = opening { Session(client.session()) }
+    public fun session(): CompletableFuture<Session> = acquiring("a session") { Session(client.session()) }
 
     /** Grants a lease and keeps it alive until the session is closed. */
-    public fun session(ttl: Duration): CompletableFuture<Session> = opening { Session(client.session(ttl.toKotlinDuration())) }
+    public fun session(ttl: Duration): CompletableFuture<Session> =
+        acquiring("a session") { Session(client.session(ttl.toKotlinDuration())) }
 
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
     public fun lease(ttl: Duration): CompletableFuture<Lease> = future { Lease(client.lease(ttl.toKotlinDuration())) }
@@ -201,14 +203,15 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** Registers an endpoint of a service, which stays registered for 10 seconds after this process has died. */
     public fun register(service: String, endpoint: Endpoint): CompletableFuture<Registration> =
-        opening { Registration(client.register(service, endpoint)) }
+        acquiring("the registration of \"$service\"") { Registration(client.register(service, endpoint)) }
 
     /** Registers an endpoint of a service, which stays registered for [ttl] after this process has died. */
     public fun register(service: String, endpoint: Endpoint, ttl: Duration): CompletableFuture<Registration> =
-        opening { Registration(client.register(service, endpoint, ttl.toKotlinDuration())) }
+        acquiring("the registration of \"$service\"") { Registration(client.register(service, endpoint, ttl.toKotlinDuration())) }
 
     /** Follows the registered endpoints of a service. */
-    public fun resolve(service: String): CompletableFuture<Resolver> = opening { Resolver(client.resolve(service)) }
+    public fun resolve(service: String): CompletableFuture<Resolver> =
+        acquiring("the resolver of \"$service\"") { Resolver(client.resolve(service)) }
 
     /** Status, defragmentation, alarms and snapshots. */
     public val maintenance: Maintenance get() = Maintenance(client.maintenance)
@@ -220,7 +223,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public val auth: Auth get() = Auth(client.auth)
 
     /** A client of one endpoint only, with a connection of its own and otherwise the same options. */
-    public fun at(endpoint: String): CompletableFuture<Client> = opening { Client(client.at(endpoint)) }
+    public fun at(endpoint: String): CompletableFuture<Client> = acquiring("a client") { Client(client.at(endpoint)) }
 
     /** Reads the members' client URLs from the cluster and uses them as endpoints from now on. */
     public fun syncEndpoints(): CompletableFuture<List<String>> = future { client.syncEndpoints() }
@@ -239,7 +242,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Closes the client, and ends its sessions, which takes a second at most. Later calls fail. Closing it again does nothing. */
     public fun shutdown(): CompletableFuture<Void?> = done { client.shutdown() }
 
-    /** Closes the client like [shutdown], and blocks the thread for a second at most. */
+    /** Closes the client like [shutdown], and blocks the thread until that is done. */
     override fun close(): Unit = client.close()
 
     override fun toString(): String = client.toString()

@@ -22,7 +22,7 @@ public class Election internal constructor(private val election: io.keystead.Ele
      */
     @JvmOverloads
     public fun campaign(value: String, timeout: Duration? = null): CompletableFuture<Leadership> =
-        opening { Leadership(election.campaign(value, timeout.limit())) }
+        acquiring("the leadership of \"$name\"") { Leadership(election.campaign(value, timeout.limit())) }
 
     /** Runs [body] while leading, and resigns when its future has completed. If the leadership is lost, that future is cancelled. */
     public fun <T> lead(value: String, body: Function<Leadership, CompletionStage<T>>): CompletableFuture<T> =

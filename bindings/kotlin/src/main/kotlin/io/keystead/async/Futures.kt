@@ -1,31 +1,41 @@
 package io.keystead.async
 
+import io.keystead.internal.Place
+import io.keystead.internal.Threads
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.CoroutineStart
-import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.ExperimentalCoroutinesApi
+import kotlinx.coroutines.asCoroutineDispatcher
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.future.future
+import kotlinx.coroutines.launch
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
 import kotlin.time.Duration.Companion.INFINITE
 import kotlin.time.toKotlinDuration
 
-/** Completes futures and runs listeners. They may block, so Java's common pool is too small: it has one thread on two cores. */
+/**
+ * Completes futures and runs listeners. They may block, so Java's common pool is too small: it has one thread on two cores. The threads of
+ * `Dispatchers.IO` never all end.
+ */
 private object Callbacks : CoroutineScope {
     private const val MOST_THREADS = 256
 
-    override val coroutineContext = Dispatchers.IO.limitedParallelism(MOST_THREADS)
+    @OptIn(ExperimentalCoroutinesApi::class)
+    override val coroutineContext = Threads.callbacks.asCoroutineDispatcher().limitedParallelism(MOST_THREADS)
 }
 
 /** Starts a call on this thread, so that calls are sent in the order in which the program makes them. */
 internal fun <T> future(call: suspend () -> T): CompletableFuture<T> = Callbacks.future(start = CoroutineStart.UNDISPATCHED) { call() }
 
-/** Starts a call whose result must be closed. Closes it if the future was cancelled or timed out while the result arrived. */
-internal fun <T : AutoCloseable?> opening(call: suspend () -> T): CompletableFuture<T> {
-    val opened = CompletableFuture<T>()
-    val result = future { call().also(opened::complete) }
-    result.whenComplete { delivered, _ -> opened.thenAccept { if (it !== delivered) it?.close() } }
+/** Starts a call that takes [what] for the program; see [Acquiring]. */
+internal fun <T> acquiring(what: String, call: suspend () -> T): CompletableFuture<T> {
+    val result = Acquiring<T>(Place(what))
+    val job = Callbacks.launch(start = CoroutineStart.UNDISPATCHED) {
+        runCatching { call() }.onSuccess(result::deliver).onFailure { result.completeExceptionally(it) }
+    }
+    result.onEnd { job.cancel() }
     return result
 }
 

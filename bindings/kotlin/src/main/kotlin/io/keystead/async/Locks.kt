@@ -11,16 +11,18 @@ public class Lock internal constructor(private val lock: io.keystead.Lock) {
     /** The lock's name. */
     public val name: String get() = lock.name
 
+    private val what get() = "the lock \"$name\""
+
     /**
-     * Waits for the lock and takes it. Cancelling the future leaves the queue.
+     * Waits for the lock and takes it. Cancelling the future leaves the queue; a `get` that times out does not.
      *
      * @param timeout how long to wait; zero tries once. After it the future fails with [io.keystead.LockTimeoutException].
      */
     @JvmOverloads
-    public fun lock(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(lock.lock(timeout.limit())) }
+    public fun lock(timeout: Duration? = null): CompletableFuture<Guard> = acquiring(what) { Guard(lock.lock(timeout.limit())) }
 
     /** Takes the lock if it is free. The result is null otherwise. */
-    public fun tryLock(): CompletableFuture<Guard?> = opening { lock.tryLock()?.let(::Guard) }
+    public fun tryLock(): CompletableFuture<Guard?> = acquiring(what) { lock.tryLock()?.let(::Guard) }
 
     /** Runs [body] with the lock, as [Guard.hold] does. */
     @JvmOverloads
@@ -33,19 +35,21 @@ public class RwLock internal constructor(private val lock: io.keystead.RwLock) {
     /** The lock's name. */
     public val name: String get() = lock.name
 
+    private val what get() = "the lock \"$name\""
+
     /** Waits for the lock and takes it for reading, which other readers may do at the same time. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun read(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(lock.read(timeout.limit())) }
+    public fun read(timeout: Duration? = null): CompletableFuture<Guard> = acquiring(what) { Guard(lock.read(timeout.limit())) }
 
     /** Takes the lock for reading if no writer holds it. The result is null otherwise. */
-    public fun tryRead(): CompletableFuture<Guard?> = opening { lock.tryRead()?.let(::Guard) }
+    public fun tryRead(): CompletableFuture<Guard?> = acquiring(what) { lock.tryRead()?.let(::Guard) }
 
     /** Waits for the lock and takes it for writing. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun write(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(lock.write(timeout.limit())) }
+    public fun write(timeout: Duration? = null): CompletableFuture<Guard> = acquiring(what) { Guard(lock.write(timeout.limit())) }
 
     /** Takes the lock for writing if it is free. The result is null otherwise. */
-    public fun tryWrite(): CompletableFuture<Guard?> = opening { lock.tryWrite()?.let(::Guard) }
+    public fun tryWrite(): CompletableFuture<Guard?> = acquiring(what) { lock.tryWrite()?.let(::Guard) }
 }
 
 /** A semaphore by name. */
@@ -53,15 +57,17 @@ public class Semaphore internal constructor(private val semaphore: io.keystead.S
     /** The semaphore's name. */
     public val name: String get() = semaphore.name
 
+    private val what get() = "a permit of \"$name\""
+
     /** How many clients can hold it at the same time. */
     public val permits: Int get() = semaphore.permits
 
     /** Waits for a permit and takes it. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun acquire(timeout: Duration? = null): CompletableFuture<Guard> = opening { Guard(semaphore.acquire(timeout.limit())) }
+    public fun acquire(timeout: Duration? = null): CompletableFuture<Guard> = acquiring(what) { Guard(semaphore.acquire(timeout.limit())) }
 
     /** Takes a permit if one is free. The result is null otherwise. */
-    public fun tryAcquire(): CompletableFuture<Guard?> = opening { semaphore.tryAcquire()?.let(::Guard) }
+    public fun tryAcquire(): CompletableFuture<Guard?> = acquiring(what) { semaphore.tryAcquire()?.let(::Guard) }
 
     /** Runs [body] with a permit, as [Guard.hold] does. */
     @JvmOverloads

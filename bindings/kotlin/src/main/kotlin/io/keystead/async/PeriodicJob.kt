@@ -27,7 +27,7 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
      *
      * If the period ends soon, this waits for that, for five minutes at most.
      */
-    public fun start(): CompletableFuture<JobRun?> = opening { job.start()?.let(::JobRun) }
+    public fun start(): CompletableFuture<JobRun?> = acquiring("the run of the job \"$name\"") { job.start()?.let(::JobRun) }
 }
 
 /** A run of a job, which this process has to itself. Keep a reference to it: an unreachable run counts as died. */

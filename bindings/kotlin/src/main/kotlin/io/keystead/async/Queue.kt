@@ -22,5 +22,6 @@ public class Queue internal constructor(private val queue: io.keystead.Queue) {
      * @param timeout how long to wait; zero does not wait. After it the future fails with [io.keystead.ErrorKind.DEADLINE_EXCEEDED].
      */
     @JvmOverloads
-    public fun dequeue(timeout: Duration? = null): CompletableFuture<Bytes> = future { queue.dequeue(timeout.limit()) }
+    public fun dequeue(timeout: Duration? = null): CompletableFuture<Bytes> =
+        acquiring("an item of the queue \"$name\"") { queue.dequeue(timeout.limit()) }
 }

@@ -24,7 +24,7 @@ public class Registration internal constructor(private val registration: io.keys
     override fun close(): Unit = registration.close()
 }
 
-/** The registered endpoints of a service, kept up to date. */
+/** The registered endpoints of a service, kept up to date. Keep a reference to it: an unreachable resolver ends. */
 public class Resolver internal constructor(private val resolver: io.keystead.Resolver) : AutoCloseable {
     /** All registered endpoints, in the order of their keys. */
     public val endpoints: List<Endpoint> get() = resolver.endpoints.value

@@ -10,6 +10,7 @@ import java.nio.ByteOrder
 
 /** Copies one or more requests into a new block. The native function that receives the block frees it. */
 internal fun blockOf(requests: List<ByteBuffer>): Long {
+    Library.load()
     val length = requests.sumOf { it.remaining().toLong() }
     val block = allocateBlock(length.toULong())
     requests.forEach(Pointer(block).getByteBuffer(0, length)::put)

@@ -3,16 +3,17 @@ package io.keystead.internal
 import io.keystead.internal.uniffi.runMethod
 import io.keystead.internal.uniffi.submitRequests
 import io.keystead.internal.uniffi.waitForReplies
+import kotlinx.coroutines.ExperimentalCoroutinesApi
 import kotlinx.coroutines.suspendCancellableCoroutine
 import java.nio.ByteBuffer
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.atomic.AtomicBoolean
 import java.util.concurrent.atomic.AtomicLong
-import kotlin.concurrent.thread
+import kotlin.coroutines.resume
 
 /**
- * The calls under way. Requests that come together cross to the native library together, and so do replies. One daemon thread takes the
+ * The calls under way. Requests that come together cross to the native library together, and so do replies. One of the [Threads] takes the
  * replies of the whole process.
  */
 internal object Calls {
@@ -23,13 +24,10 @@ internal object Calls {
     private val waiting = ConcurrentLinkedQueue<ByteBuffer>()
     private val submitting = AtomicBoolean()
 
-    init {
-        thread(name = "keystead-replies", isDaemon = true, block = ::takeReplies)
-    }
-
     /** Starts a call and returns its token. [settled] gets the reply on the thread of the replies, where it must not block. */
     fun start(request: Request, settled: (Reply) -> Unit): Long {
         val token = tokens.incrementAndGet()
+        Threads.retain()
         running[token] = settled
         submit(request.submitted(token))
         return token
@@ -37,7 +35,9 @@ internal object Calls {
 
     /** Cancels a call. Its reply is dropped, and an object in it is closed. */
     fun cancel(token: Long) {
-        if (running.remove(token) != null) submit(Request("cancel").submitted(token))
+        running.remove(token) ?: return
+        submit(Request("cancel").submitted(token))
+        Threads.release()
     }
 
     /** Closes a native object. What it does ends in the background. */
@@ -68,22 +68,15 @@ internal object Calls {
         if (batch.isNotEmpty()) submitRequests(blockOf(batch))
     }
 
-    private fun takeReplies() {
-        while (true) {
-            readBlock(waitForReplies()) { replies ->
-                while (replies.hasRemaining()) settle(Reply.from(replies))
-            }
-        }
+    /** Blocks until there are replies, and settles their calls. */
+    fun takeReplies() = readBlock(waitForReplies()) { replies ->
+        while (replies.hasRemaining()) settle(Reply.from(replies))
     }
 
     private fun settle(reply: Reply) {
         val settled = running.remove(reply.token) ?: return close(reply.handle)
-        try {
-            settled(reply)
-        } catch (bug: Throwable) {
-            // It must not end the replies of all other calls.
-            Thread.currentThread().run { uncaughtExceptionHandler.uncaughtException(this, bug) }
-        }
+        reportingFailure { settled(reply) }
+        Threads.release()
     }
 
     /** A larger batch would delay its first request. */
@@ -96,9 +89,18 @@ internal suspend inline fun <T> Request.await(answer: Reply.() -> T): T = reply(
 /** Runs a call whose answer says nothing. */
 internal suspend fun Request.done() = reply().throwFailure()
 
+/** Runs a call that releases something, and [then] if it succeeds. A cancelled coroutine stops waiting, but both still happen. */
+internal suspend fun Request.released(then: () -> Unit = {}) = suspendCancellableCoroutine<Reply> { continuation ->
+    Calls.start(this) { reply ->
+        if (!reply.failed) then()
+        continuation.resume(reply)
+    }
+}.throwFailure()
+
+@OptIn(ExperimentalCoroutinesApi::class)
 private suspend fun Request.reply(): Reply = suspendCancellableCoroutine { continuation ->
     val token = Calls.start(this) { reply ->
-        continuation.resume(reply) { _, unread, _ -> Calls.close(unread.handle) }
+        continuation.resume(reply) { Calls.close(reply.handle) }
     }
     continuation.invokeOnCancellation { Calls.cancel(token) }
 }

@@ -10,9 +10,10 @@ import org.junit.jupiter.api.extension.ExtensionContext.Namespace
 import org.junit.jupiter.api.extension.ParameterContext
 import org.junit.jupiter.api.extension.ParameterResolver
 import io.keystead.async.Client as JavaClient
+import io.keystead.blocking.Client as BlockingClient
 
 /**
- * Gives test methods a [Client] or an [io.keystead.async.Client] with an empty store, or the [Server] behind it. The member starts with the
+ * Gives test methods a [Client] of any of the three packages with an empty store, or the [Server] behind it. The member starts with the
  * first test and ends with the last.
  *
  * ```
@@ -25,13 +26,14 @@ import io.keystead.async.Client as JavaClient
  */
 public class KeysteadExtension : ParameterResolver, AfterEachCallback {
     override fun supportsParameter(parameter: ParameterContext, test: ExtensionContext): Boolean =
-        parameter.parameter.type in listOf(Client::class.java, JavaClient::class.java, Server::class.java)
+        parameter.parameter.type in listOf(Client::class.java, JavaClient::class.java, BlockingClient::class.java, Server::class.java)
 
     override fun resolveParameter(parameter: ParameterContext, test: ExtensionContext): Any {
         val running = running(test)
         return when (parameter.parameter.type) {
             Server::class.java -> running.server
             JavaClient::class.java -> JavaClient(running.client)
+            BlockingClient::class.java -> BlockingClient(running.client)
             else -> running.client
         }
     }

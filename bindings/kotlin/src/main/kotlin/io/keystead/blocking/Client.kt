@@ -1,0 +1,148 @@
+package io.keystead.blocking
+
+import io.keystead.Bytes
+import io.keystead.Condition
+import io.keystead.DeleteResult
+import io.keystead.Endpoint
+import io.keystead.Header
+import io.keystead.KeyValue
+import io.keystead.Keys
+import io.keystead.LockQueue
+import io.keystead.PutResult
+import io.keystead.RangeOptions
+import io.keystead.RangeResult
+import io.keystead.TxnResult
+import io.keystead.async.ClientOptions
+import io.keystead.async.Delete
+import io.keystead.async.Owner
+import io.keystead.async.Put
+import io.keystead.async.Resolver
+import io.keystead.async.ScanOptions
+import io.keystead.async.Txn
+import java.time.Duration
+import java.util.function.Consumer
+import java.util.function.Function
+import kotlin.time.toKotlinDuration
+
+/**
+ * The client for Java code that waits for each result, on platform threads or virtual threads. It has keys, locks, elections and the
+ * registry; [async] has the rest. Functions that are passed to a method run on the calling thread.
+ *
+ * Failures are unchecked [io.keystead.KeysteadException]s. An interrupt cancels the call, which fails with
+ * [io.keystead.ErrorKind.INTERRUPTED], and the thread stays interrupted.
+ *
+ * ```java
+ * try (var client = new Client("http://127.0.0.1:2379"); var guard = client.lock("locks/report").lock()) {
+ *     guard.put("report", "written by the lock holder");
+ * }
+ * ```
+ */
+public class Client(private val client: io.keystead.Client) : AutoCloseable {
+    /** A client of these endpoints, such as `http://10.0.0.1:2379`. */
+    public constructor(vararg endpoints: String) : this(endpoints.asList(), {})
+
+    /** A client of these endpoints with options, such as `options -> options.setUser("worker")`. */
+    public constructor(endpoints: List<String>, options: Consumer<ClientOptions>) :
+        this(io.keystead.Client(endpoints, ClientOptions().also(options::accept)))
+
+    /** The same client with futures, and with every method. Closing either closes both. */
+    public fun async(): io.keystead.async.Client = io.keystead.async.Client(client)
+
+    /** Reads a key. Null if it does not exist. */
+    public fun get(key: Bytes): KeyValue? = blocking { client.get(key) }
+
+    /** Reads a key. Null if it does not exist. */
+    public fun get(key: String): KeyValue? = get(Bytes(key))
+
+    /** Reads a range of keys, all at one revision. */
+    @JvmOverloads
+    public fun range(keys: Keys, options: Consumer<RangeOptions> = Consumer {}): RangeResult =
+        blocking { client.range(keys, options::accept) }
+
+    /** Reads a range of any size in pages, all at one revision, and passes each key to [each]. */
+    @JvmOverloads
+    public fun scan(keys: Keys, options: Consumer<ScanOptions> = Consumer {}, each: Consumer<KeyValue>): Unit =
+        blocking { ScanOptions().also(options::accept).scan(client, keys).collect { each.accept(it) } }
+
+    /** Writes a key. */
+    public fun put(key: String, value: String): PutResult = put(Put(key, value))
+
+    /** Writes a key if [condition] holds. Throws [io.keystead.CompareFailedException] if it does not. */
+    @JvmOverloads
+    public fun put(put: Put, condition: Condition = Condition.None): PutResult = blocking { put.run(client, condition) }
+
+    /** Deletes a key. */
+    public fun delete(key: String): DeleteResult = delete(Keys.one(key))
+
+    /** Deletes keys. */
+    public fun delete(keys: Keys): DeleteResult = delete(Delete(keys))
+
+    /** Deletes keys. A [condition] needs a single key. Throws [io.keystead.CompareFailedException] if it does not hold. */
+    @JvmOverloads
+    public fun delete(delete: Delete, condition: Condition = Condition.None): DeleteResult = blocking { delete.run(client, condition) }
+
+    /**
+     * Runs a transaction.
+     *
+     * @param once sends it again until its result is known or the deadline passes, and still applies it only once
+     */
+    @JvmOverloads
+    public fun txn(txn: Txn, once: Boolean = false): TxnResult = blocking { client.txn(once, txn::build) }
+
+    /**
+     * Writes what [change] makes of a key, or deletes it if that is null. If another client changed the key meanwhile, [change] runs again.
+     * It gets null if the key does not exist.
+     */
+    public fun update(key: Bytes, change: Function<KeyValue?, Bytes?>): Header = blocking { client.update(key) { change.apply(it) } }
+
+    /** Changes a key, as the method above. */
+    public fun update(key: String, change: Function<KeyValue?, String?>): Header = update(Bytes(key)) { change.apply(it)?.let(::Bytes) }
+
+    /** A lock by name. Sends nothing. */
+    @JvmOverloads
+    public fun lock(name: String, owner: Owner = Owner.SHARED): Lock = Lock(client.lock(name, owner.session, owner.ttl))
+
+    /** Takes a lock if it is free. Null otherwise. */
+    @JvmOverloads
+    public fun tryLock(name: String, owner: Owner = Owner.SHARED): Guard? = lock(name, owner).tryLock()
+
+    /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
+    @JvmOverloads
+    public fun locks(prefix: String = ""): List<LockQueue> = blocking { client.locks(prefix) }
+
+    /** A reader-writer lock by name. Sends nothing. */
+    @JvmOverloads
+    public fun rwLock(name: String, owner: Owner = Owner.SHARED): RwLock = RwLock(client.rwLock(name, owner.session, owner.ttl))
+
+    /** A semaphore by name. All clients must name the same number of permits. Sends nothing. */
+    @JvmOverloads
+    public fun semaphore(name: String, permits: Int, owner: Owner = Owner.SHARED): Semaphore =
+        Semaphore(client.semaphore(name, permits, owner.session, owner.ttl))
+
+    /** An election by name. Sends nothing. */
+    @JvmOverloads
+    public fun election(name: String, owner: Owner = Owner.SHARED): Election = Election(client.election(name, owner.session, owner.ttl))
+
+    /** Registers an endpoint of a service, which stays registered for 10 seconds after this process has died. */
+    public fun register(service: String, endpoint: Endpoint): Registration = blocking { Registration(client.register(service, endpoint)) }
+
+    /** Registers an endpoint of a service, which stays registered for [ttl] after this process has died. */
+    public fun register(service: String, endpoint: Endpoint, ttl: Duration): Registration =
+        blocking { Registration(client.register(service, endpoint, ttl.toKotlinDuration())) }
+
+    /** Follows the registered endpoints of a service. Reading them costs no request. */
+    public fun resolve(service: String): Resolver = blocking { Resolver(client.resolve(service)) }
+
+    /** The same client, limited to the keys that start with [prefix]. Closing either closes both. */
+    public fun namespace(prefix: String): Client = Client(client.namespace(prefix))
+
+    /** The same client with other call options; null keeps one. Closing either closes both. */
+    @JvmOverloads
+    public fun withOptions(deadline: Duration?, requiresLeader: Boolean? = null): Client =
+        Client(client.withOptions(deadline?.toKotlinDuration(), requiresLeader))
+
+    /** Closes the client, and ends its sessions, which takes a second at most. Later calls fail. Closing it again does nothing. */
+    override fun close(): Unit = client.close()
+
+    override fun toString(): String = client.toString()
+}

@@ -1,0 +1,133 @@
+package io.keystead;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import host.Mistakes;
+import io.keystead.async.Client;
+import io.keystead.async.Guard;
+import io.keystead.junit.KeysteadExtension;
+import java.lang.ref.Reference;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.FutureTask;
+import java.util.logging.Handler;
+import java.util.logging.Level;
+import java.util.logging.LogRecord;
+import java.util.logging.Logger;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** What the client logs. Without another framework, {@code System.Logger} writes to {@code java.util.logging}. */
+@ExtendWith(KeysteadExtension.class)
+@Timeout(120)
+class WarningsTest {
+    private final Logger logger = Logger.getLogger("io.keystead");
+    private final List<LogRecord> records = new CopyOnWriteArrayList<>();
+    private final Handler handler = new Handler() {
+        @Override
+        public void publish(LogRecord record) {
+            records.add(record);
+        }
+
+        @Override
+        public void flush() {}
+
+        @Override
+        public void close() {}
+    };
+
+    @BeforeEach
+    void listen() {
+        logger.setUseParentHandlers(false);
+        logger.setLevel(Level.FINE);
+        logger.addHandler(handler);
+    }
+
+    @AfterEach
+    void stopListening() {
+        logger.removeHandler(handler);
+        logger.setLevel(null);
+        logger.setUseParentHandlers(true);
+    }
+
+    private List<LogRecord> logged(String part) {
+        return records.stream().filter(record -> record.getMessage().contains(part)).toList();
+    }
+
+    private LogRecord awaitRecord(String part) throws InterruptedException {
+        while (logged(part).isEmpty()) {
+            System.gc();
+            Thread.sleep(20);
+        }
+        return logged(part).get(0);
+    }
+
+    @Test
+    void records_of_the_native_client_reach_the_logger(Server server) throws Exception {
+        try (var client = new Client(server.getEndpoint())) {
+            client.get("k").get();
+            assertEquals(Level.FINE, awaitRecord("connected endpoint=").getLevel());
+        }
+    }
+
+    @Test
+    void a_result_that_is_not_kept_is_reported_with_its_place(Client client) throws Exception {
+        client.lock("kept").lock().get().unlock().get();
+        Mistakes.keepNothing(client);
+        for (var name : List.of("lock", "try", "rw", "permit", "election", "service", "resolver", "job")) {
+            var warning = awaitRecord("\"dropped/" + name + "\", which it acquired at host.Mistakes.keepNothing(Mistakes.java:");
+            assertEquals(Level.WARNING, warning.getLevel());
+            assertTrue(warning.getThrown().getStackTrace().length > 0);
+        }
+        awaitRecord("a session, which it acquired at host.Mistakes.keepNothing");
+        assertEquals(List.of(), logged("\"kept\""));
+        while (!client.locks("dropped/").get().isEmpty()) Thread.sleep(10);
+    }
+
+    @Test
+    void a_lock_that_arrives_after_get_gave_up_is_reported(Client client) throws Exception {
+        var held = client.lock("late").lock().get();
+        var abandoned = Mistakes.giveUpOnLock(client, "late");
+        held.unlock().get();
+        var warning = awaitRecord("the lock \"late\" after get() gave up");
+        assertTrue(warning.getMessage().contains("host.Mistakes.giveUpOnLock"), warning.getMessage());
+        // A program that asks again still gets the lock.
+        ((Guard) abandoned.get()).unlock().get();
+    }
+
+    @Test
+    void an_item_that_arrives_after_get_gave_up_is_reported(Client client) throws Exception {
+        var abandoned = Mistakes.giveUpOnItem(client, "items");
+        client.queue("items").enqueue("one").get();
+        awaitRecord("an item of the queue \"items\" after get() gave up");
+        Reference.reachabilityFence(abandoned);
+    }
+
+    @Test
+    void a_future_that_is_cancelled_or_used_later_is_not_reported(Client client) throws Exception {
+        var held = client.lock("patient").lock().get();
+        Mistakes.giveUpOnLock(client, "patient").cancel(true);
+        var used = Mistakes.giveUpOnLock(client, "patient").thenCompose(guard -> ((Guard) guard).unlock());
+        held.unlock().get();
+        used.get();
+        client.lock("patient").lock().get().unlock().get();
+        assertEquals(List.of(), logged("\"patient\""));
+    }
+
+    @Test
+    void a_thread_that_waits_for_its_own_guard_is_warned(io.keystead.blocking.Client client) throws Exception {
+        var guard = client.lock("again").lock();
+        var released = new FutureTask<>(() -> {
+            try (guard) {
+                return awaitRecord("already holds the lock \"again\"");
+            }
+        });
+        new Thread(released).start();
+        client.lock("again").lock().close();
+        released.get();
+    }
+}

@@ -1,0 +1,38 @@
+//! What the JVM's threads of `Threads.kt` need: log records, and the means to end.
+
+use keystead_facade::logs::{self, LogRecord, Severity};
+use keystead_facade::runtime;
+
+use crate::calls;
+use crate::method::Method;
+use crate::reply::{Answer, Reply};
+
+impl Answer for LogRecord {
+    fn write(&self, reply: &mut Reply<'_>) {
+        // The names of `System.Logger.Level`.
+        reply.bytes(match self.severity {
+            Severity::Debug => b"DEBUG",
+            Severity::Info => b"INFO",
+            Severity::Warning => b"WARNING",
+            Severity::Error => b"ERROR",
+        });
+        self.message.write(reply);
+        reply.long(self.lost_before.cast_signed());
+    }
+}
+
+/// All of these methods block.
+pub(crate) fn method(verb: &str) -> Option<Method> {
+    Some(match verb {
+        "nextRecord" => Method::now(logs::next()),
+        "stopRuntime" => {
+            runtime::stop();
+            Method::done()
+        }
+        "wakeReplies" => {
+            calls::interrupt();
+            Method::done()
+        }
+        _ => return None,
+    })
+}
