@@ -60,7 +60,8 @@ pub(crate) async fn acquire(
     let (reply, acquired) = oneshot::channel();
     let acquisition = Acquisition {
         client: client.clone(),
-        name: session.names().take(request.prefix),
+        // With the namespace, because views of one client share their sessions and may reach one lock by different names.
+        name: session.names().take(client.keys().key(request.prefix)),
         session: session.clone(),
         contenders: request.contenders,
         permits: request.permits,
@@ -166,7 +167,9 @@ impl Acquisition {
     }
 
     fn key(&self) -> Bytes {
-        self.name.key(self.session.validity().lease())
+        let mut key = self.name.key(self.session.validity().lease());
+        self.client.keys().strip(&mut key);
+        key
     }
 
     /// Creates the key unless it exists, and reads the oldest keys of the queue. In a short queue, these are all keys ahead.

@@ -98,10 +98,17 @@ class BlockingTest {
 
     @Test
     void a_block_cannot_wait_for_its_own_lock(Client client) {
-        var lock = client.namespace("n/").lock("x");
+        var lock = client.lock("n/x");
         var failure = assertThrows(KeysteadException.class, () -> lock.withLock(guard -> client.namespace("n/").lock("x").lock()));
         assertEquals(ErrorKind.FAILED_PRECONDITION, failure.getKind());
         lock.lock().close();
+    }
+
+    @Test
+    void a_view_with_a_namespace_contends_for_the_same_lock(Client client) {
+        try (var guard = client.lock("n/x").lock()) {
+            assertNull(client.namespace("n/").tryLock("x"));
+        }
     }
 
     @Test
