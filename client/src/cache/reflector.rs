@@ -56,7 +56,9 @@ impl Reflector {
                 break error;
             }
         };
-        tracing::warn!(%error, "a cache stopped with an error");
+        if error.kind != Kind::Closed {
+            tracing::warn!(%error, "a cache stopped with an error");
+        }
         self.watcher.cancel();
         self.contents.end(error);
     }
