@@ -79,12 +79,13 @@ async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
     cluster.assert_equal().await;
     block_in_place(|| cluster.member(2).terminate());
     cluster.member(2).set_program(&earlier);
-    cluster.member(2).launch();
-    eventually("the earlier release to log why it is refused", async || {
-        let log = cluster.member(2).log();
-        log.contains("is too old for the cluster").then_some(())
-    })
-    .await;
+    let ended = cluster.member(2).try_restart().await;
+    ended.expect_err("the earlier release refuses the data directory");
+    let log = cluster.member(2).log();
+    assert!(
+        log.contains("of version 2, and this release reads version 1"),
+        "{log}"
+    );
 }
 
 async fn write(channel: Channel, member: usize, acknowledged: Acknowledged, stop: Arc<AtomicBool>) {

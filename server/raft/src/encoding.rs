@@ -74,10 +74,8 @@ pub(crate) fn entry(mut stored: Bytes) -> Result<internal::Entry, DecodeError> {
         return Err(DecodeError::Kind(kind));
     }
     let entry = internal::Entry::decode(stored.split_off(1))?;
-    match Format::numbered(entry.version) {
-        format if format > Format::NEWEST => Err(NewerFormat(format).into()),
-        _ => Ok(entry),
-    }
+    understood(entry.version)?;
+    Ok(entry)
 }
 
 /// Encodes the payload of any log entry.
@@ -176,9 +174,10 @@ impl AppliedState {
         &self.membership
     }
 
-    pub(crate) fn encode(&self) -> Bytes {
+    /// The cluster's format is stored as the version, because every release checks that before it opens the store.
+    pub(crate) fn encode(&self, format: Format) -> Bytes {
         AppliedRecord {
-            version: VERSION,
+            version: format.number(),
             last: self.last.as_ref().map(LogIdRecord::from),
             membership_at: self.membership.log_id().as_ref().map(LogIdRecord::from),
             membership: self.encoded.clone(),
@@ -189,7 +188,7 @@ impl AppliedState {
 
     pub(crate) fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let record = AppliedRecord::decode(bytes)?;
-        readable("applied state", record.version, VERSION)?;
+        understood(record.version)?;
         let last = record.last.ok_or(DecodeError::LogId("applied state"))?;
         let membership = MembershipRecord::decode(record.membership)?.try_into()?;
         let membership_at = record.membership_at.map(LogId::from);
@@ -197,6 +196,13 @@ impl AppliedState {
             Some(last.into()),
             StoredMembership::new(membership_at, membership),
         ))
+    }
+}
+
+fn understood(format: u32) -> Result<(), NewerFormat> {
+    match Format::numbered(format) {
+        format if format > Format::NEWEST => Err(NewerFormat(format)),
+        _ => Ok(()),
     }
 }
 
@@ -395,7 +401,7 @@ mod tests {
         let last = Some(LogId::new_term_index(3, 4));
         let applied_state = AppliedState::new(last, StoredMembership::default());
         assert_eq!(
-            applied_state.encode()[..],
+            applied_state.encode(Format::FIRST)[..],
             [8, 1, 18, 4, 8, 3, 16, 4, 34, 2, 8, 2]
         );
     }
@@ -432,7 +438,7 @@ mod tests {
         ] {
             let applied_state = AppliedState::new(Some(LogId::new_term_index(4, 9)), membership);
             assert_eq!(
-                AppliedState::decode(applied_state.encode()).unwrap(),
+                AppliedState::decode(applied_state.encode(Format::FIRST)).unwrap(),
                 applied_state
             );
         }
@@ -449,8 +455,8 @@ mod tests {
             Err(DecodeError::Kind(Some(9)))
         ));
         assert!(matches!(
-            entry(Bytes::from_static(&[1, 8, 2])),
-            Err(DecodeError::Version { found: 2, .. })
+            entry(Bytes::from_static(&[1, 8, 99])),
+            Err(DecodeError::Newer(_))
         ));
         assert!(matches!(
             entry(Bytes::from_static(&[1, 0xff])),

@@ -78,12 +78,14 @@ impl Machine {
 
     async fn apply_entry(&mut self, entry: Entry) -> io::Result<Vec<Outcome>> {
         let (mut origins, mut records) = (Vec::new(), Vec::new());
+        let mut format = self.context.reader.format();
         let requests = match entry.payload {
             Payload::Normal(proposal) => {
                 let read = encoding::entry(proposal.stored).map_err(io::Error::other)?;
                 (origins, records) = (read.origins, read.records);
                 let requests = Requests::read(&records).map_err(io::Error::other)?;
-                requests.in_format(Format::numbered(read.version))
+                format = format.max(Format::numbered(read.version));
+                requests.in_format(format)
             }
             Payload::Blank => Requests::default(),
             Payload::Membership(membership) => {
@@ -95,7 +97,7 @@ impl Machine {
         };
         self.applied_state.last = Some(entry.log_id);
         let position = position_after(entry.log_id.index);
-        let (applied_state, state) = (self.applied_state.encode(), self.state.clone());
+        let (applied_state, state) = (self.applied_state.encode(format), self.state.clone());
         let keys = state.lock().estimate_keys(&requests);
         let apply = move || state.lock().apply(position, applied_state, requests);
         let long = keys > KEYS_ON_CORE;

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
+use keystead_state::Format;
 
 use crate::data_dir::{
     DRAFT, DataDirError, FORMAT, Identity, LOCK, RESTORING, STORE, lock, make, record,
@@ -140,7 +141,8 @@ pub fn first_applied_state(founders: &[Member], position: u64) -> Bytes {
     let membership = membership.expect("every voter is a member");
     // No leader had term 0, so every election begins a later term.
     let last = LogId::new_term_index(0, position - 1);
-    AppliedState::new(Some(last), StoredMembership::new(Some(last), membership)).encode()
+    AppliedState::new(Some(last), StoredMembership::new(Some(last), membership))
+        .encode(Format::FIRST)
 }
 
 #[cfg(test)]

@@ -5,7 +5,9 @@ use std::process::{Command, Output, Stdio};
 
 use keystead_proto::internal::Record;
 
-use super::{config, propose, start};
+use super::{config, start};
+use crate::encoding;
+use crate::type_config::Proposal;
 
 /// Set in the child process only. Says how it must fail.
 const CAUSE: &str = "KEYSTEAD_TEST_ENDS_BY";
@@ -53,7 +55,14 @@ fn an_entry_that_stops_the_core_exits_the_process_with_a_log_line() {
             kind: 99,
             ..Default::default()
         };
-        propose(&consensus, vec![unknown]);
+        // `propose` would refuse the record.
+        let proposal = Proposal {
+            stored: encoding::command(vec![unknown], Vec::new()),
+            permit: None,
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        let writing = consensus.0.raft.write(proposal).into_future();
+        runtime.unwrap().block_on(writing).unwrap();
         std::thread::sleep(std::time::Duration::from_secs(20));
         unreachable!("the process outlived its core");
     }
