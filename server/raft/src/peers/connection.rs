@@ -16,7 +16,7 @@ use keystead_proto::peer::{Answer, Appended, Ask, Nothing, answer, ask};
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::connect::connect;
@@ -76,11 +76,13 @@ pub(crate) struct PeerConnection {
 }
 
 impl PeerConnection {
-    /// Returns the handle, and the task that maintains the connection. The task must run on the core thread.
+    /// Returns the handle, and the task that maintains the connection. The task must run on the core thread. The connections to
+    /// one member share `calls_stalled`.
     pub(super) fn new(
         target: u64,
         purpose: Purpose,
         shared: Arc<Shared>,
+        calls_stalled: Arc<Notify>,
     ) -> (Self, impl Future<Output = ()> + Send) {
         let (commands, queued) = mpsc::channel(WAITING_COMMANDS);
         let last_id = Arc::new(AtomicU64::new(0));
@@ -91,6 +93,7 @@ impl PeerConnection {
             purpose,
             metrics,
             shared,
+            calls_stalled,
             commands: queued,
             last_id: last_id.clone(),
             opened: Arc::clone(&opened),
@@ -224,6 +227,9 @@ struct ConnectionTask {
     purpose: Purpose,
     metrics: Arc<PeerMetrics>,
     shared: Arc<Shared>,
+    /// Notified when the member's connection for calls is given up for its silence. The log's connection then ends too: its own
+    /// limit is long, because it allows for a slow disk.
+    calls_stalled: Arc<Notify>,
     commands: mpsc::Receiver<Command>,
     last_id: Arc<AtomicU64>,
     opened: Arc<Mutex<Option<Instant>>>,
@@ -312,10 +318,16 @@ impl ConnectionTask {
             metrics: self.metrics.clone(),
         };
         exchange.put(first);
-        let error = match exchange.run(connection, &mut self.commands).await {
-            Ok(()) => "closed".to_owned(),
-            Err(error) => error.to_string(),
+        let ended = tokio::select! {
+            biased;
+            ended = exchange.run(connection, &mut self.commands) => ended,
+            () = self.calls_stalled.notified() => Err(silent_peer()),
         };
+        let is_silent = |error: &io::Error| error.kind() == io::ErrorKind::TimedOut;
+        if self.purpose == Purpose::Calls && ended.as_ref().is_err_and(is_silent) {
+            self.calls_stalled.notify_waiters();
+        }
+        let error = ended.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
         let lost = ConnectionError::Lost(error.as_str().into());
         for (_, waiter) in exchange.waiters.drain() {
             waiter.end(&lost);
@@ -434,10 +446,7 @@ impl Exchange {
             return Ok(());
         }
         if self.last_received.elapsed() > self.answer_timeout {
-            return Err(io::Error::new(
-                io::ErrorKind::TimedOut,
-                "the peer does not answer",
-            ));
+            return Err(silent_peer());
         }
         if self.last_received.elapsed() > self.answer_timeout / 4 {
             let id = next(&self.last_id);
@@ -446,4 +455,8 @@ impl Exchange {
         }
         Ok(())
     }
+}
+
+fn silent_peer() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "the peer does not answer")
 }

@@ -38,7 +38,7 @@ use keystead_proto::peer;
 use keystead_state::Reader;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 pub(crate) use connection::ConnectionError;
 pub use encryption::PeerTls;
@@ -174,8 +174,10 @@ impl Peers {
         if let Some(known) = connections.get(&target) {
             return known.clone();
         }
+        let calls_stalled = Arc::new(Notify::new());
         let connection = |purpose| {
-            let (connection, task) = PeerConnection::new(target, purpose, self.shared.clone());
+            let (connection, task) =
+                PeerConnection::new(target, purpose, self.shared.clone(), calls_stalled.clone());
             self.runtime.spawn(boxed(task));
             connection
         };
