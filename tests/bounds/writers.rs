@@ -1,7 +1,9 @@
 //! Writers that are faster than the store are slowed down, and none is refused.
 
 use futures::future::join_all;
-use keystead_tests::{Cluster, Kind, Server, Unary};
+use keystead_proto::etcdserverpb::cluster_client::ClusterClient;
+use keystead_proto::etcdserverpb::{MemberAddRequest, TxnRequest};
+use keystead_tests::{Cluster, Kind, Server, Unary, eventually, free_address, http};
 use tonic::transport::Channel;
 
 use super::{MB, anonymous_bytes};
@@ -65,4 +67,33 @@ async fn a_flood_of_puts_on_one_connection_is_read_only_as_fast_as_it_is_stored(
         "{} MB were sent at once, and memory grew by {grown} MB",
         PUTS / 4
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_that_only_reads_is_answered_while_the_queue_is_full() {
+    let server = Server::start(Kind::Keystead, &SLOW_STORE, &[]).await;
+    let server = server.expect("only etcd may be missing");
+    // A second voter that never starts keeps every write waiting.
+    let addition = MemberAddRequest {
+        peer_urls: vec![format!("http://{}", free_address())],
+        is_learner: false,
+    };
+    let mut cluster = ClusterClient::new(server.channel());
+    cluster.member_add(addition).await.expect("a voter");
+    let value = "v".repeat(MB as usize);
+    let puts: Vec<_> = (0..48)
+        .map(|_| tokio::spawn(put("k", &value).send(server.channel())))
+        .collect();
+    eventually("a full queue", async || {
+        let metrics = http(server.address(), http::Request::get("/metrics"), "").await;
+        let metrics = metrics.text().await;
+        let mut lines = metrics.lines();
+        let depth =
+            lines.find_map(|it| it.strip_prefix("keystead_queue_bytes{queue=\"proposals\"} "))?;
+        (depth.parse::<f64>().ok()? >= (32 * MB) as f64).then_some(())
+    })
+    .await;
+    let read = TxnRequest::default().send(server.channel()).await;
+    read.expect("a serializable transaction");
+    assert!(!puts.iter().any(|put| put.is_finished()));
 }

@@ -95,6 +95,12 @@ impl Call {
         self.incoming.poll_prefetch(cx)
     }
 
+    /// Returns a unary call's message without taking it, unless it is longer than `max_bytes`, compressed or invalid.
+    pub async fn peek(&mut self, max_bytes: usize) -> Option<Bytes> {
+        self.incoming.expect_unary();
+        std::future::poll_fn(|cx| self.incoming.poll_peek(cx, max_bytes)).await
+    }
+
     /// Waits while too many answers of the call's connection are unsent.
     pub async fn room_for_answer(&self) {
         self.reply.backlog.room().await;

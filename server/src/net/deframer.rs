@@ -35,6 +35,10 @@ impl Deframer {
         }
     }
 
+    pub(super) fn may_be_compressed(&self) -> bool {
+        self.gzip
+    }
+
     /// Adds the next DATA frame. Call [`Self::next`] first until it returns None.
     pub(super) fn push(&mut self, chunk: Bytes) {
         debug_assert!(

@@ -50,6 +50,8 @@ pub struct Incoming {
     deframer: Deframer,
     /// The result of the next read, after [`Incoming::poll_prefetch`].
     prefetched: Option<Result<Option<Bytes>, GrpcStatus>>,
+    /// How much of the body was read.
+    read_bytes: usize,
     /// The status code for a call whose last message is incomplete.
     cut_short: Code,
     meter: ReceivedMeter,
@@ -77,6 +79,7 @@ impl Incoming {
             body,
             deframer: Deframer::new(limit_bytes, gzip),
             prefetched: None,
+            read_bytes: 0,
             cut_short: Code::Internal,
             meter: ReceivedMeter::default(),
         }
@@ -96,6 +99,20 @@ impl Incoming {
     pub(super) fn poll_prefetch(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.prefetched = Some(ready!(self.poll_message(cx)));
         Poll::Ready(())
+    }
+
+    /// Prefetches the first message and returns it, if it is valid and not compressed. Reads no more than `max_bytes`.
+    pub(super) fn poll_peek(
+        &mut self,
+        cx: &mut Context<'_>,
+        max_bytes: usize,
+    ) -> Poll<Option<Bytes>> {
+        let arrived_bytes = self.read_bytes + self.body.flow_control().used_capacity();
+        if arrived_bytes > max_bytes || self.deframer.may_be_compressed() {
+            return Poll::Ready(None);
+        }
+        ready!(self.poll_prefetch(cx));
+        Poll::Ready(self.prefetched.clone().and_then(|read| read.ok().flatten()))
     }
 
     /// Returns the payload of the next message, or None when the client has closed its side.
@@ -140,6 +157,7 @@ impl Incoming {
     /// limits the buffer.
     fn take(&mut self, chunk: Bytes) {
         let _gone_with_its_stream = self.body.flow_control().release_capacity(chunk.len());
+        self.read_bytes += chunk.len();
         self.deframer.push(chunk);
     }
 }

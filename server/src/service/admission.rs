@@ -8,11 +8,15 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use keystead_raft::{Consensus, Urgency};
+use keystead_state::{nesting, txn};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::error::GrpcStatus;
 use crate::net::Call;
+
+/// A transaction up to this size is read without room, to see whether it writes. Each stream costs about a kilobyte anyway.
+const PEEK_BYTES: usize = 4 << 10;
 
 /// The calls of one shard that wait for room. Deletions and the like do not wait behind puts.
 pub(super) struct Admission {
@@ -48,7 +52,7 @@ impl Admission {
         &self,
         call: &mut Call,
         urgency: Urgency,
-    ) -> Result<SemaphorePermit<'_>, GrpcStatus> {
+    ) -> Result<Option<SemaphorePermit<'_>>, GrpcStatus> {
         let (arrived, limit) = (Instant::now(), call.metadata.timeout);
         let read = timeout(limit.unwrap_or(Duration::MAX), self.read(call, urgency)).await;
         call.metadata.timeout = limit.map(|limit| limit.saturating_sub(arrived.elapsed()));
@@ -60,7 +64,11 @@ impl Admission {
         &self,
         call: &mut Call,
         urgency: Urgency,
-    ) -> Result<SemaphorePermit<'_>, GrpcStatus> {
+    ) -> Result<Option<SemaphorePermit<'_>>, GrpcStatus> {
+        if only_reads(call).await {
+            call.room_for_answer().await;
+            return Ok(None);
+        }
         loop {
             call.room_for_answer().await;
             let permit = tokio::select! {
@@ -72,7 +80,7 @@ impl Admission {
                 .await
                 .is_ready()
             {
-                return Ok(permit);
+                return Ok(Some(permit));
             }
             drop(permit);
             // The stream wakes this task when more has arrived.
@@ -92,6 +100,16 @@ impl Admission {
             Urgency::Normal | Urgency::Essential => &self.normal,
         }
     }
+}
+
+/// Whether the call is a short transaction without writes, which needs no turn.
+async fn only_reads(call: &mut Call) -> bool {
+    if call.method() != "Txn" {
+        return false;
+    }
+    let message = call.peek(PEEK_BYTES).await;
+    let request = message.and_then(|message| nesting::decode_txn(&message).ok());
+    request.is_some_and(|request| txn::is_read_only(&request))
 }
 
 /// The urgency of the records that a method may propose. `None` if it proposes none.
