@@ -107,7 +107,8 @@ static void lose_server(const char *url) {
         /* The server reads nothing, so this thread still has bytes to write when the server is killed. */
         pthread_t killer;
         pid_t member = (pid_t)ks_server_pid(server);
-        check(kill(member, SIGSTOP) == 0 && pthread_create(&killer, NULL, kill_soon, &member) == 0);
+        pause_child(member);
+        check(pthread_create(&killer, NULL, kill_soon, &member) == 0);
         check(ks_wait(ks_put(hasty, t("k"), (ks_bytes){large, sizeof large}, NULL), LIMIT_MS, &error) == NULL);
         check(keep(error) != NULL && pthread_join(killer, NULL) == 0);
         error = NULL;

@@ -1,6 +1,8 @@
 #include "test.h"
 
 #include <arpa/inet.h>
+#include <signal.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -74,6 +76,11 @@ int free_port(void) {
     check(bind(listener, (struct sockaddr *)&any, len) == 0 && getsockname(listener, (struct sockaddr *)&any, &len) == 0);
     close(listener);
     return ntohs(any.sin_port);
+}
+
+void pause_child(pid_t child) {
+    int status;
+    check(kill(child, SIGSTOP) == 0 && waitpid(child, &status, WUNTRACED) == child && WIFSTOPPED(status));
 }
 
 static pid_t parent;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/types.h>
 
 /* Ends the program with the condition, and with the last error's message, unless the condition holds. */
 #define check(condition) ((condition) ? (void)0 : fail(__FILE__, __LINE__, #condition))
@@ -54,5 +55,7 @@ bool same(ks_bytes bytes, const char *text);
 int64_t number(const void *result);
 double seconds(void);
 int free_port(void);
+/* Pauses a child process and waits until all its threads have stopped, which `kill` does not. */
+void pause_child(pid_t child);
 
 #endif

@@ -30,7 +30,7 @@ void a_deadline_ends_a_call_to_a_member_that_hangs(void) {
     ok(ks_put(here, t("k"), t("v"), NULL));
     ks_client *hasty = keep(ks_with_options(here, OPTIONS(ks_call_options, .deadline_ms = 300), &error));
     pid_t member = (pid_t)ks_server_pid(server);
-    check(kill(member, SIGSTOP) == 0);
+    pause_child(member);
     fails(KS_ERROR_KIND_DEADLINE_EXCEEDED, ks_put(hasty, t("k"), t("w"), NULL));
     check(failure->outcome == KS_OUTCOME_UNKNOWN && !failure->retryable);
     check(kill(member, SIGCONT) == 0 && ok(ks_get(here, t("k"))) != NULL);
@@ -68,7 +68,8 @@ void a_holder_that_is_frozen_is_told_before_it_writes(void) {
         fails(KS_ERROR_KIND_LOCK_LOST, ks_guard_put(guard, t("data"), t("stale"), NULL));
         _exit(0);
     }
-    check(read(held[0], &byte, 1) == 1 && kill(child, SIGSTOP) == 0);
+    check(read(held[0], &byte, 1) == 1);
+    pause_child(child);
     ks_guard *guard = ok(ks_lock(other, t("x"), NULL));
     ok(ks_guard_put(guard, t("data"), t("fresh"), NULL));
     check(write(go_on[1], &byte, 1) == 1 && kill(child, SIGCONT) == 0);

@@ -10,6 +10,12 @@
 
 namespace {
 
+/// Pauses a child process and waits until all its threads have stopped, which `kill` does not.
+void pause_child(pid_t child) {
+    int status = 0;
+    expect(::kill(child, SIGSTOP) == 0 && waitpid(child, &status, WUNTRACED) == child && WIFSTOPPED(status));
+}
+
 /// Runs a function in a forked child, which must return from it.
 class Child {
 public:
@@ -25,7 +31,8 @@ public:
         std::exit(0);
     }
 
-    void signal(int signal) const { expect(::kill(process_, signal) == 0); }
+    void pause() const { pause_child(process_); }
+    void resume() const { expect(::kill(process_, SIGCONT) == 0); }
 
     void join() const {
         int status = 0;
@@ -78,7 +85,7 @@ SCENARIO(a_deadline_ends_a_call_to_a_member_that_hangs) {
     const Client hasty = here.with_options({300ms});
     const auto member = static_cast<pid_t>(server.pid());
     expect(member > 0);
-    expect(kill(member, SIGSTOP) == 0);
+    pause_child(member);
     const Error failed = failure([&] { hasty.put("k", "w"); });
     expect(failed.kind() == ErrorKind::DeadlineExceeded && failed.outcome() == Outcome::Unknown && !failed.retryable());
     expect(kill(member, SIGCONT) == 0 && here.get("k"));
@@ -108,11 +115,11 @@ SCENARIO(a_holder_that_is_frozen_is_told_before_it_writes) {
         fails(ErrorKind::LockLost, lock.put("data", "stale"));
     });
     held.wait();
-    holder.signal(SIGSTOP);
+    holder.pause();
     const Lock lock = other.lock("x");
     lock.put("data", "fresh");
     go_on.open();
-    holder.signal(SIGCONT);
+    holder.resume();
     holder.join();
     expect(client.get("data")->value == "fresh");
 }

@@ -11,6 +11,7 @@ import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
+import java.io.File
 import kotlin.time.Duration.Companion.INFINITE
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.minutes
@@ -69,7 +70,7 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
         val server = kind.start().closing()
         val slow = server.client().closing()
         slow.put("k", "v")
-        signal(server.pid!!, "STOP")
+        pause(server.pid!!)
         val hasty = slow.withOptions(deadline = 300.milliseconds, requiresLeader = false)
         assertEquals(Outcome.UNKNOWN, failure(ErrorKind.DEADLINE_EXCEEDED) { hasty.put("k", "w") }.outcome)
         // A cancelled coroutine does not wait for the call.
@@ -102,6 +103,14 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
     }
 
     private fun objects() = Request("Objects.count").now { long() }
+}
+
+/** Pauses a process and waits until all its threads have stopped, which `kill` does not. */
+fun pause(process: Long) {
+    signal(process, "STOP")
+    // A thread that ends meanwhile has no file to read.
+    fun runs(thread: File) = runCatching { thread.resolve("stat").readText() }.getOrNull()?.contains(") T ") == false
+    while (File("/proc/$process/task").listFiles()!!.any(::runs)) Thread.sleep(1)
 }
 
 fun signal(process: Long, name: String) {

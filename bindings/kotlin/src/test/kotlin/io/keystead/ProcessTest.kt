@@ -32,7 +32,7 @@ class ProcessTest(kind: Kind) : Scenarios(kind) {
         try {
             val lines = holder.inputReader()
             while (lines.readLine() != "held") check(holder.isAlive)
-            signal(holder.pid(), "STOP")
+            pause(holder.pid())
             val lock = kind.shared.client { namespace = "frozen/" }.closing()
             lock.lock("x").lock(60.seconds).put("data", "fresh")
             signal(holder.pid(), "CONT")
