@@ -1,7 +1,7 @@
 //! Known bugs that can be enabled to prove that the tests detect them. Each is one `if` at the place where the bug would occur.
 //!
 //! `tests/failpoints/run` enables one bug at a time with the environment variable `KEYSTEAD_FAILPOINT` and requires that the test for
-//! this place fails. A crate contains its bugs only with its feature `failpoints`, which `enabled/` turns on for builds of the whole
+//! this place fails. A crate contains its bugs only with its feature `failpoints`, which tests/failpoints/enabled turns on for builds of the whole
 //! workspace. Without the feature, the crate's `failpoint!` is `false`, and the crate does not depend on this one.
 
 /// Whether a bug is enabled, such as `failpoint!(SkipFsync)`.

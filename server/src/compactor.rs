@@ -15,7 +15,7 @@ use keystead_state::Refusal;
 use prost::Message;
 
 use crate::config::AutoCompaction;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 /// How often the revision mode checks.
@@ -24,7 +24,7 @@ const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const SAMPLES: u32 = 10;
 
 /// Compacts on schedule, for ever.
-pub async fn run(member: Arc<Member>) {
+pub async fn run(member: Arc<LocalMember>) {
     let Some(mut schedule) = Schedule::new(member.config.auto_compaction, Instant::now()) else {
         return;
     };
@@ -43,7 +43,7 @@ pub async fn run(member: Arc<Member>) {
 }
 
 /// Returns true if the history below `revision` is compacted now.
-async fn compact(member: &Member, revision: i64) -> bool {
+async fn compact(member: &LocalMember, revision: i64) -> bool {
     let request = CompactionRequest {
         revision,
         physical: false,

@@ -32,7 +32,7 @@ pub struct Config {
     /// The directory of the write-ahead log. By default it is inside `data_dir`.
     pub wal_dir: Option<PathBuf>,
     /// The addresses to listen on for clients. Port 0 chooses a free port; see
-    /// `Node::client_addresses`.
+    /// `RunningMember::client_addresses`.
     pub listen_client: Vec<Listen>,
     /// The addresses that serve clients over HTTP only. If there are any, `listen_client` serves gRPC only.
     pub listen_client_http: Vec<Listen>,

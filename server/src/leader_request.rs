@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_proto::etcdserverpb::Member as MemberRecord;
+use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::{
     self, LeaderAnswer, LeaderRequest, LeaseRemaining, MemberUrls, Members, Status, leader_answer,
     leader_request, member_change,
@@ -62,7 +62,7 @@ pub async fn answer_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option<
 }
 
 /// Encodes the result of a membership change.
-fn encode_result(changed: Result<Vec<MemberRecord>, GrpcStatus>) -> leader_answer::What {
+fn encode_result(changed: Result<Vec<Member>, GrpcStatus>) -> leader_answer::What {
     match changed {
         Ok(members) => {
             let members = members.iter().map(|member| member.encode_to_vec().into());
@@ -79,7 +79,7 @@ fn encode_result(changed: Result<Vec<MemberRecord>, GrpcStatus>) -> leader_answe
 
 fn read_change(change: peer::MemberChange) -> Option<MemberChange> {
     Some(match change.what? {
-        member_change::What::Add(record) => MemberChange::Add(MemberRecord::decode(record).ok()?),
+        member_change::What::Add(record) => MemberChange::Add(Member::decode(record).ok()?),
         member_change::What::Remove(id) => MemberChange::Remove(id),
         member_change::What::Update(MemberUrls { id, peer_urls }) => {
             MemberChange::Update { id, peer_urls }
@@ -109,7 +109,7 @@ pub(crate) async fn change(
     consensus: &Consensus,
     change: MemberChange,
     timeout: Duration,
-) -> Result<Vec<MemberRecord>, GrpcStatus> {
+) -> Result<Vec<Member>, GrpcStatus> {
     if consensus.status().leader == 0 {
         return Err(Refusal::NoLeader.into());
     }
@@ -117,7 +117,7 @@ pub(crate) async fn change(
     match ask(consensus, what, timeout).await {
         Ok(leader_answer::What::Changed(Members { members })) => members
             .into_iter()
-            .map(|member| MemberRecord::decode(member).map_err(|_| Refusal::Timeout.into()))
+            .map(|member| Member::decode(member).map_err(|_| Refusal::Timeout.into()))
             .collect(),
         Ok(leader_answer::What::Refused(Status { code, text })) => {
             Err(GrpcStatus::new(Code::from_i32(code), text))
@@ -180,11 +180,11 @@ mod tests {
 
     #[test]
     fn every_kind_of_change_survives_encoding() {
-        let added = MemberRecord {
+        let added = Member {
             id: 7,
             peer_urls: vec!["http://127.0.0.1:1".to_owned()],
             is_learner: true,
-            ..MemberRecord::default()
+            ..Member::default()
         };
         for change in [
             MemberChange::Add(added),

@@ -1,6 +1,6 @@
 //! A Keystead member: its services, its network layer and the tasks around the replicated state.
 //!
-//! [`Node`] starts and stops a member; the command line and the Python package embed it. Storage,
+//! [`RunningMember`] starts and stops a member; the command line and the Python package embed it. Storage,
 //! the replicated state, consensus, bootstrap and traces are crates of their own below this one.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
@@ -24,15 +24,15 @@ mod header;
 mod http;
 mod leader_request;
 pub mod lease;
+mod local_member;
 mod low_priority;
-mod member;
 mod member_attributes;
 mod member_changes;
 pub mod metrics;
 pub mod net;
-mod node;
 mod open_files;
 mod proposals;
+mod running_member;
 mod service;
 pub mod snapshot;
 mod task;
@@ -46,4 +46,4 @@ pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError, Self
 pub use keystead_raft::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
-pub use node::{Node, Removal, StartError};
+pub use running_member::{Removal, RunningMember, StartError};

@@ -1,28 +1,28 @@
 //! Announces a starting member to its cluster: its name and addresses, and the version of a new
-//! cluster. The node calls it before it serves clients.
+//! cluster. `RunningMember` calls it before it serves clients.
 
 use bytes::Bytes;
-use keystead_proto::etcdserverpb::Member as MemberRecord;
+use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::RecordKind;
 use keystead_state::Refusal;
 use prost::Message;
 
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 /// The cluster version that a new cluster starts with.
 pub(crate) const CLUSTER_VERSION: &str = "3.6.0";
 
 /// Proposes this member's name and addresses and the cluster version, unless the cluster already
 /// knows them.
-pub(crate) async fn publish(member: &Member) -> Result<(), Refusal> {
-    let record = MemberRecord {
+pub(crate) async fn publish(member: &LocalMember) -> Result<(), Refusal> {
+    let record = Member {
         id: member.headers.member_id(),
         name: member.config.name.clone(),
         peer_urls: member.config.advertise_peer_urls.clone(),
         client_urls: member.config.advertise_client_urls.clone(),
         is_learner: false,
     };
-    let known = |known: &MemberRecord| {
+    let known = |known: &Member| {
         (known.id, &known.name, &known.client_urls)
             == (record.id, &record.name, &record.client_urls)
     };
@@ -38,7 +38,7 @@ pub(crate) async fn publish(member: &Member) -> Result<(), Refusal> {
 
 /// Proposes a record until a leader accepts it. It may be applied twice, which does no harm.
 async fn propose_until_accepted(
-    member: &Member,
+    member: &LocalMember,
     kind: RecordKind,
     payload: Bytes,
 ) -> Result<(), Refusal> {

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use keystead_proto::etcdserverpb::Member as MemberRecord;
+use keystead_proto::etcdserverpb::Member;
 use keystead_raft::MemberChange;
 use keystead_state::Refusal;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::GrpcStatus;
 use crate::leader_request;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 /// The most changes of other members that may wait in the queue.
 const MAX_QUEUED: usize = 16;
 
-type Changed = Result<Vec<MemberRecord>, GrpcStatus>;
+type Changed = Result<Vec<Member>, GrpcStatus>;
 
 /// Queues changes that other members forward to this one.
 #[derive(Clone)]
@@ -50,7 +50,10 @@ impl ChangeQueue {
 }
 
 /// Applies queued changes until the last [`ChangeQueue`] is dropped.
-pub(crate) async fn apply_queued(member: Arc<Member>, mut queue: mpsc::Receiver<QueuedChange>) {
+pub(crate) async fn apply_queued(
+    member: Arc<LocalMember>,
+    mut queue: mpsc::Receiver<QueuedChange>,
+) {
     while let Some(QueuedChange { change, answer }) = queue.recv().await {
         let changed = member.consensus.change_members(&change).await;
         // The member that asked may have stopped waiting.
@@ -63,7 +66,7 @@ pub(crate) async fn apply_queued(member: Arc<Member>, mut queue: mpsc::Receiver<
 ///
 /// # Errors
 /// etcd's refusals, and errors after which the change may have been made.
-pub(crate) async fn change(member: &Member, change: MemberChange) -> Changed {
+pub(crate) async fn change(member: &LocalMember, change: MemberChange) -> Changed {
     match member.consensus.change_members(&change).await {
         Err(Refusal::NotLeader) => {
             let timeout = member.config.request_timeout();

@@ -16,16 +16,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use keystead_proto::internal::Record;
 use keystead_raft::ReplySink;
-use keystead_state::{Outcome, Reply as Answer};
+use keystead_state::{Outcome, Reply};
 use parking_lot::Mutex;
 use slab::Slab;
 use tokio::sync::Notify;
 
 use crate::error::GrpcStatus;
 use crate::header::Headers;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::metrics::ShardMetrics;
-use crate::net::Reply;
+use crate::net::Responder;
 use crate::net::grpc::framed;
 use crate::task::spawn_local;
 
@@ -34,7 +34,7 @@ const DEADLINES_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The writes of one shard.
 pub struct Proposals {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     metrics: Arc<ShardMetrics>,
     queue: RefCell<Vec<(u64, Record)>>,
     /// Notified when the queue is no longer empty.
@@ -47,7 +47,7 @@ pub struct Proposals {
 /// slot. The slot stays in use until consensus has answered.
 struct Slot {
     /// None if the client's deadline has passed and it got that answer.
-    reply: Option<Reply>,
+    responder: Option<Responder>,
     deadline: Option<Instant>,
 }
 
@@ -73,7 +73,7 @@ impl ReplySink for ReplyBox {
 
 impl Proposals {
     /// Starts the shard's two tasks. They run as long as its runtime.
-    pub(crate) fn start(member: Arc<Member>, metrics: Arc<ShardMetrics>) -> Rc<Self> {
+    pub(crate) fn start(member: Arc<LocalMember>, metrics: Arc<ShardMetrics>) -> Rc<Self> {
         let proposals = Rc::new(Self {
             member,
             metrics,
@@ -87,11 +87,11 @@ impl Proposals {
         proposals
     }
 
-    /// Proposes `record` and answers `reply` with its outcome.
-    pub fn submit(&self, record: Record, reply: Reply, timeout: Option<Duration>) {
+    /// Proposes `record` and answers `responder` with its outcome.
+    pub fn submit(&self, record: Record, responder: Responder, timeout: Option<Duration>) {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         let token = self.slots.borrow_mut().insert(Slot {
-            reply: Some(reply),
+            responder: Some(responder),
             deadline,
         });
         let pending = self.slots.borrow().len();
@@ -133,8 +133,8 @@ impl Proposals {
             if let Err(refusal) = &outcome {
                 self.metrics.note_refusal(refusal);
             }
-            if let Some(reply) = slot.and_then(|slot| slot.reply) {
-                answer(&self.member.headers, reply, outcome);
+            if let Some(responder) = slot.and_then(|slot| slot.responder) {
+                answer(&self.member.headers, responder, outcome);
             }
         }
         let pending = self.slots.borrow().len();
@@ -144,23 +144,23 @@ impl Proposals {
     fn time_out(&self, now: Instant) {
         for (_, slot) in self.slots.borrow_mut().iter_mut() {
             if slot.deadline.is_some_and(|deadline| deadline <= now)
-                && let Some(reply) = slot.reply.take()
+                && let Some(responder) = slot.responder.take()
             {
-                reply.refuse(&GrpcStatus::deadline_exceeded());
+                responder.refuse(&GrpcStatus::deadline_exceeded());
             }
         }
     }
 }
 
-fn answer(headers: &Headers, reply: Reply, outcome: Outcome) {
+fn answer(headers: &Headers, responder: Responder, outcome: Outcome) {
     match outcome {
-        Ok(answer) => reply.answer(encode(headers, answer)),
-        Err(refusal) => reply.refuse(&refusal.into()),
+        Ok(answer) => responder.answer(encode(headers, answer)),
+        Err(refusal) => responder.refuse(&refusal.into()),
     }
 }
 
 /// Encodes the state's answer with its complete header and gRPC's prefix.
-fn encode(headers: &Headers, answer: Answer) -> Bytes {
+fn encode(headers: &Headers, answer: Reply) -> Bytes {
     macro_rules! complete {
         ($message:ident) => {{
             headers.complete(&mut $message.header);
@@ -168,15 +168,15 @@ fn encode(headers: &Headers, answer: Answer) -> Bytes {
         }};
     }
     match answer {
-        Answer::Put(mut message) => complete!(message),
-        Answer::DeleteRange(mut message) => complete!(message),
-        Answer::Txn(mut message) => complete!(message),
-        Answer::Compaction(mut message) => complete!(message),
-        Answer::LeaseGrant(mut message) => complete!(message),
-        Answer::LeaseRevoke(mut message) => complete!(message),
-        Answer::Alarm(mut message) => complete!(message),
-        Answer::Authenticate(mut message) => complete!(message),
+        Reply::Put(mut message) => complete!(message),
+        Reply::DeleteRange(mut message) => complete!(message),
+        Reply::Txn(mut message) => complete!(message),
+        Reply::Compaction(mut message) => complete!(message),
+        Reply::LeaseGrant(mut message) => complete!(message),
+        Reply::LeaseRevoke(mut message) => complete!(message),
+        Reply::Alarm(mut message) => complete!(message),
+        Reply::Authenticate(mut message) => complete!(message),
         // No client request gets this answer.
-        Answer::Done { revision } => framed(&headers.at(revision)),
+        Reply::Done { revision } => framed(&headers.at(revision)),
     }
 }

@@ -25,7 +25,7 @@ use std::process::ExitCode;
 use std::sync::mpsc::channel;
 use std::thread;
 
-use keystead_server::{Config, Node, StartError};
+use keystead_server::{Config, RunningMember, StartError};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use tokio::sync::watch;
@@ -177,8 +177,8 @@ fn run(start: Start) -> ExitCode {
             signalled.send(Ending::Signal(signal)).ok();
         }
     });
-    let node = match Node::start(start.config, stopping) {
-        Ok(node) => node,
+    let member = match RunningMember::start(start.config, stopping) {
+        Ok(member) => member,
         Err(StartError::Interrupted) => {
             info!("stopped before it served");
             return match received.recv() {
@@ -197,7 +197,7 @@ fn run(start: Start) -> ExitCode {
             };
         }
     };
-    let clients: Vec<_> = node
+    let clients: Vec<_> = member
         .client_addresses()
         .iter()
         .map(ToString::to_string)
@@ -208,12 +208,12 @@ fn run(start: Start) -> ExitCode {
         "ready to serve client requests"
     );
     if let Some(greeting) = &start.greeting {
-        greeting.print_ready(node.client_addresses());
+        greeting.print_ready(member.client_addresses());
     }
     if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
         warn!(%error, "could not notify the service manager that the member is ready");
     }
-    let was_removed = node.was_removed();
+    let was_removed = member.was_removed();
     thread::spawn(move || {
         // This thread also ends when the member stops. The send then fails.
         if was_removed.wait() {
@@ -228,7 +228,7 @@ fn run(start: Start) -> ExitCode {
             "the member has been permanently removed from the cluster: its data directory must not be used again"
         ),
     }
-    node.shutdown();
+    member.shutdown();
     info!("stopped");
     match ending {
         Ending::Signal(signal) => leave(signal),

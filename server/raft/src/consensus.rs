@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_proto::etcdserverpb::Member as MemberRecord;
+use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Record;
 use keystead_proto::peer::{answer, ask};
 use keystead_state::{Outcome, Reader, Refusal};
@@ -41,9 +41,9 @@ use crate::wal::{LogDurations, Wal};
 /// A running member of a Raft group. Clones refer to the same member. If the last clone is dropped without
 /// [`shutdown`](Self::shutdown), the member stops as if it had been killed.
 #[derive(Clone)]
-pub struct Consensus(pub(crate) Arc<Member>);
+pub struct Consensus(pub(crate) Arc<Inner>);
 
-pub(crate) struct Member {
+pub(crate) struct Inner {
     queue: Arc<ProposalQueue>,
     member_state: Arc<MemberState>,
     pub(crate) raft: Raft,
@@ -185,7 +185,7 @@ impl Consensus {
         let flusher = handle;
         let members = Members::new(raft.clone(), reader.clone(), peers.clone(), &config);
         let leadership_transfer = LeadershipTransfer::new(raft.clone(), &config);
-        let member = Member {
+        let member = Inner {
             queue,
             member_state,
             raft,
@@ -290,10 +290,7 @@ impl Consensus {
     /// # Errors
     /// [`Refusal::NotLeader`] and etcd's refusals of a change: nothing was changed. [`Refusal::Timeout`],
     /// [`Refusal::LeaderChanged`] and [`Refusal::Stopped`]: the change may have been made, or may still be.
-    pub async fn change_members(
-        &self,
-        change: &MemberChange,
-    ) -> Result<Vec<MemberRecord>, Refusal> {
+    pub async fn change_members(&self, change: &MemberChange) -> Result<Vec<Member>, Refusal> {
         let changed = self.0.members.change(change).await;
         if let MemberChange::Promote(_) = change {
             let refusal = changed.as_ref().err();
@@ -304,7 +301,7 @@ impl Consensus {
 
     /// The members in the latest membership entry of the log, sorted by id, even if that entry is not committed yet. Names
     /// and client URLs are those that are applied here.
-    pub fn members(&self) -> Vec<MemberRecord> {
+    pub fn members(&self) -> Vec<Member> {
         self.0.members.list()
     }
 
@@ -465,7 +462,7 @@ impl Consensus {
     }
 }
 
-impl Drop for Member {
+impl Drop for Inner {
     fn drop(&mut self) {
         let Some((stop, core)) = self.core.lock().take() else {
             return;

@@ -26,8 +26,8 @@ use crate::leader_placement::LeaderPlacement;
 use crate::leadership::{self, Leadership};
 use crate::log_storage::LogStorage;
 use crate::machine::Machine;
+use crate::member_info::MemberInfo;
 use crate::member_state::MemberState;
-use crate::node::Node;
 use crate::open::StartError;
 use crate::peers::{self, PeerListener, Peers, ServerContext, send_pings, serve_all};
 use crate::proposal_queue::ProposalQueue;
@@ -265,7 +265,7 @@ async fn lead(
     if !initialized && !config.founders.is_empty() {
         let founders = config.founders.iter();
         let voters: BTreeMap<_, _> = founders
-            .map(|member| (member.id, Node::of(member)))
+            .map(|member| (member.id, MemberInfo::of(member)))
             .collect();
         raft.initialize(voters).await.map_err(failed)?;
     }

@@ -19,7 +19,7 @@ use keystead_proto::internal;
 use keystead_state::{Format, NewerFormat};
 use prost::Message;
 
-use crate::node::Node;
+use crate::member_info::MemberInfo;
 use crate::type_config::{LogId, Membership, Payload, Proposal, StoredMembership, Vote};
 
 const COMMAND: u8 = 1;
@@ -279,8 +279,8 @@ struct NodeRecord {
 }
 
 impl NodeRecord {
-    fn of(id: u64, node: &Node) -> Self {
-        let Node { name, peer_urls } = node.clone();
+    fn of(id: u64, node: &MemberInfo) -> Self {
+        let MemberInfo { name, peer_urls } = node.clone();
         Self {
             id,
             name,
@@ -288,13 +288,13 @@ impl NodeRecord {
         }
     }
 
-    fn node(self) -> (u64, Node) {
+    fn node(self) -> (u64, MemberInfo) {
         let Self {
             id,
             name,
             peer_urls,
         } = self;
-        (id, Node { name, peer_urls })
+        (id, MemberInfo { name, peer_urls })
     }
 }
 
@@ -319,7 +319,7 @@ impl TryFrom<MembershipRecord> for Membership {
 
     fn try_from(record: MembershipRecord) -> Result<Self, DecodeError> {
         readable("membership", record.version, MEMBERSHIP_VERSION)?;
-        let members: BTreeMap<u64, Node> =
+        let members: BTreeMap<u64, MemberInfo> =
             record.members.into_iter().map(NodeRecord::node).collect();
         let voters = record
             .voters
@@ -347,8 +347,8 @@ struct AppliedRecord {
 mod tests {
     use super::*;
 
-    fn node(name: &str, peer_url: &str) -> Node {
-        Node {
+    fn node(name: &str, peer_url: &str) -> MemberInfo {
+        MemberInfo {
             name: name.to_owned(),
             peer_urls: vec![peer_url.to_owned()],
         }
@@ -358,7 +358,7 @@ mod tests {
         let nodes = BTreeMap::from([
             (1, node("one", "http://one:2380")),
             (2, node("", "https://two:2380")),
-            (3, Node::default()),
+            (3, MemberInfo::default()),
             (9, node("learner", "http://nine:2380")),
         ]);
         Membership::new(vec![[1, 2].into(), [2, 3].into()], nodes).unwrap()

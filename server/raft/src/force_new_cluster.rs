@@ -12,8 +12,8 @@ use tokio::sync::oneshot;
 
 use crate::blocking::wait_for;
 use crate::encoding::{self, AppliedState, DecodeError};
+use crate::member_info::MemberInfo;
 use crate::member_state::position_after;
-use crate::node::Node;
 use crate::type_config::{Membership, Payload, Vote};
 use crate::wal::{self, Done, EntryId, Recovered, Wal, WalError};
 
@@ -106,7 +106,7 @@ fn in_force(
     Ok(found)
 }
 
-fn alone(member_id: u64, me: Node) -> Bytes {
+fn alone(member_id: u64, me: MemberInfo) -> Bytes {
     let voters = vec![BTreeSet::from([member_id])];
     let nodes = BTreeMap::from([(member_id, me)]);
     let membership = Membership::new(voters, nodes).expect("the voter is a member");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-use crate::node::Membership;
+use crate::member_info::Membership;
 
 /// The members' peer URLs, by member id.
 #[derive(Default)]

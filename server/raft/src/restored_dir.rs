@@ -21,7 +21,7 @@ use crate::data_dir::{
 };
 use crate::encoding::AppliedState;
 use crate::install_marker::{self, InstallMarker};
-use crate::node::{Membership, Node};
+use crate::member_info::{MemberInfo, Membership};
 use crate::type_config::{LogId, StoredMembership};
 
 /// A data directory that is being restored. It is locked until this value is dropped, which removes an incomplete restore.
@@ -136,7 +136,9 @@ fn failed(path: &Path, verb: &'static str, source: io::Error) -> DataDirError {
 pub fn first_applied_state(founders: &[Member], position: u64) -> Bytes {
     let voters = founders.iter().map(|member| member.id);
     let voters = vec![BTreeSet::from_iter(voters)];
-    let nodes = founders.iter().map(|member| (member.id, Node::of(member)));
+    let nodes = founders
+        .iter()
+        .map(|member| (member.id, MemberInfo::of(member)));
     let membership = Membership::new(voters, BTreeMap::from_iter(nodes));
     let membership = membership.expect("every voter is a member");
     // No leader had term 0, so every election begins a later term.

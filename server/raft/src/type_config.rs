@@ -11,8 +11,8 @@ use openraft::RaftTypeConfig;
 use openraft::raft::responder::Responder;
 use openraft::vote::RaftLeaderId;
 
-pub(crate) use crate::node::Membership;
-use crate::node::Node;
+use crate::member_info::MemberInfo;
+pub(crate) use crate::member_info::Membership;
 use crate::proposal_queue::InFlightPermit;
 use crate::runtime::CoreRuntime;
 
@@ -28,11 +28,11 @@ impl RaftTypeConfig for TypeConfig {
     type R = Vec<Outcome>;
     type NodeId = u64;
     /// Stored with each membership entry. When the entry is applied, it becomes the member's record in the replicated state.
-    type Node = Node;
+    type Node = MemberInfo;
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = openraft::impls::Vote<LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, Node>;
+    type Payload = openraft::EntryPayload<Proposal, u64, MemberInfo>;
     type Entry = openraft::impls::Entry<CommittedLeaderId, Self::Payload>;
     type AsyncRuntime = CoreRuntime;
     type Responder<T: Send + 'static> = Callback<T>;

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use keystead_proto::internal::Record;
 use keystead_state::{self as state, Auth, Reader, Refusal};
 
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 
 /// The client that makes a call.
@@ -83,9 +83,9 @@ impl Caller {
     }
 }
 
-impl Member {
+impl LocalMember {
     /// Identifies the caller. Returns None if the token may come from a log entry that is not
-    /// applied here yet. Then [`Member::caller`] must wait for it.
+    /// applied here yet. Then [`LocalMember::caller`] must wait for it.
     pub(crate) fn caller_now(&self, metadata: &Metadata) -> Option<Result<Caller, Refusal>> {
         if !self.reader.auth_enabled() {
             return Some(Ok(Caller::AuthDisabled));
@@ -159,18 +159,18 @@ impl Member {
     /// Identifies the caller of a method that only root may call.
     ///
     /// # Errors
-    /// Those of [`Member::require_user`], [`Refusal::UserNotFound`], [`Refusal::PermissionDenied`].
+    /// Those of [`LocalMember::require_user`], [`Refusal::UserNotFound`], [`Refusal::PermissionDenied`].
     pub(crate) async fn require_root(&self, metadata: &Metadata) -> Result<Caller, Refusal> {
         let caller = self.caller(metadata).await?;
         caller.permit(&self.reader, |auth, caller| auth.permit_admin(caller.user))?;
         Ok(caller)
     }
 
-    /// Like [`Member::require_root`], for methods that affect other members and whose permissions
+    /// Like [`LocalMember::require_root`], for methods that affect other members and whose permissions
     /// are not checked again later.
     ///
     /// # Errors
-    /// Those of [`Member::once_current`] and [`Member::require_root`].
+    /// Those of [`LocalMember::once_current`] and [`LocalMember::require_root`].
     pub(crate) async fn require_root_for_all(
         &self,
         metadata: &Metadata,

@@ -8,10 +8,10 @@ use keystead_raft::HashAnswer;
 use tokio::time::sleep;
 
 use super::{id, raise_alarm};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 /// Runs the check at the configured interval while this member leads.
-pub(super) async fn run(member: &Member) {
+pub(super) async fn run(member: &LocalMember) {
     let Some(period) = member.config.compact_hash_check_interval else {
         return;
     };
@@ -25,7 +25,7 @@ pub(super) async fn run(member: &Member) {
 }
 
 /// Compares the newest hash that all members have. Older revisions are not compared again.
-async fn check(member: &Member, checked_up_to: &mut i64) {
+async fn check(member: &LocalMember, checked_up_to: &mut i64) {
     let me = member.headers.member_id();
     let timeout = member.config.request_timeout();
     let hashes = unchecked(member.reader.store().compaction_hashes(), *checked_up_to);

@@ -6,14 +6,14 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::raise_alarm;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 /// How often to look for damaged rows, and so the longest delay of the alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Raises the alarm after each new read of a damaged row, even if an operator has disarmed it
 /// before.
-pub(super) async fn run(member: &Member) {
+pub(super) async fn run(member: &LocalMember) {
     let mut reported = 0;
     let mut ticks = interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -15,10 +15,10 @@ use keystead_proto::internal::RecordKind;
 use keystead_state::Refusal;
 use prost::Message as _;
 
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 /// Runs all checks until the member stops.
-pub(crate) async fn run(member: &Member) {
+pub(crate) async fn run(member: &LocalMember) {
     tokio::join!(
         periodic::run(member),
         compaction::run(member),
@@ -28,7 +28,7 @@ pub(crate) async fn run(member: &Member) {
 
 /// Raises CORRUPT for a member, or for 0 if the corrupt member is unknown. Does nothing if the
 /// alarm is already active.
-async fn raise_alarm(member: &Member, culprit: u64) -> Result<(), Refusal> {
+async fn raise_alarm(member: &LocalMember, culprit: u64) -> Result<(), Refusal> {
     let alarm = AlarmType::Corrupt.into();
     let active = AlarmMember {
         member_id: culprit,

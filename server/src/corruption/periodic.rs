@@ -7,10 +7,10 @@ use keystead_state::Refusal;
 use tokio::time::{MissedTickBehavior, interval_at};
 
 use super::{id, raise_alarm};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 /// Runs the check at the configured interval while this member leads.
-pub(super) async fn run(member: &Member) {
+pub(super) async fn run(member: &LocalMember) {
     let Some(period) = member.config.corrupt_check_interval else {
         return;
     };
@@ -27,7 +27,7 @@ pub(super) async fn run(member: &Member) {
     }
 }
 
-async fn check(member: &Member) -> Result<(), Refusal> {
+async fn check(member: &LocalMember) -> Result<(), Refusal> {
     let consensus = &member.consensus;
     let before = consensus.hash_at(0).await?;
     let timeout = member.config.request_timeout();

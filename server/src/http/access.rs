@@ -11,7 +11,7 @@ use http::{HeaderValue, StatusCode};
 
 use super::{Answer, gateway, text};
 use crate::config::Config;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::HttpRequest;
 
 /// etcd's answer to users of certificates.
@@ -20,7 +20,7 @@ const NAME_IS_IGNORED: &str = "CommonName of client sending a request against ga
 const ANY: &str = "*";
 
 /// Returns the answer to a request that is not allowed, or None if it is allowed.
-pub(super) fn refuse(member: &Member, request: &HttpRequest) -> Option<Answer> {
+pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<Answer> {
     let client = &request.client;
     if !client.encrypted {
         return refuse_unknown_host(&member.config, &request.head);

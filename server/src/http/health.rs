@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::probes::read;
 use super::{Answer, PLAIN_TEXT, query, refuse_other_than_get, text};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 #[derive(Serialize)]
 struct Health {
@@ -16,7 +16,7 @@ struct Health {
 
 /// Answers `/health`. The parameter `exclude` names an alarm to ignore. With `serializable=true`,
 /// the answer does not depend on the other members.
-pub(super) async fn answer(member: &Member, head: &Parts) -> Answer {
+pub(super) async fn answer(member: &LocalMember, head: &Parts) -> Answer {
     if let Some(refusal) = refuse_other_than_get(&head.method) {
         return refusal;
     }
@@ -39,7 +39,7 @@ pub(super) async fn answer(member: &Member, head: &Parts) -> Answer {
 }
 
 /// Returns why the member is unhealthy, with etcd's text. None if it is healthy.
-async fn problem(member: &Member, head: &Parts) -> Option<String> {
+async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     let alarms = member.reader.alarms();
     let alarm = alarms
         .iter()

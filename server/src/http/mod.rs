@@ -15,7 +15,7 @@ use std::sync::Arc;
 use http::header::{ALLOW, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderValue, Method, Response, StatusCode};
 
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::{HttpRequest, ResponseBody, Traffic};
 
 type Answer = Response<ResponseBody>;
@@ -24,7 +24,7 @@ const PLAIN_TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=ut
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Answers one request.
-pub(crate) async fn answer(member: Arc<Member>, request: HttpRequest) -> Answer {
+pub(crate) async fn answer(member: Arc<LocalMember>, request: HttpRequest) -> Answer {
     if request.traffic == Traffic::Metrics {
         return route(&member, request).await;
     }
@@ -41,7 +41,7 @@ pub(crate) async fn answer(member: Arc<Member>, request: HttpRequest) -> Answer 
     answer
 }
 
-async fn route(member: &Member, request: HttpRequest) -> Answer {
+async fn route(member: &LocalMember, request: HttpRequest) -> Answer {
     let head = &request.head;
     if let Some(redirect) = redirect::to_clean_path(head) {
         return redirect;

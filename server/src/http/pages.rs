@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{Answer, refuse_other_than_get};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::metrics;
 use crate::service::STORAGE_VERSION;
 
@@ -21,7 +21,7 @@ struct Versions<'a> {
     storage: &'a str,
 }
 
-pub(super) fn version(member: &Member, head: &Parts) -> Answer {
+pub(super) fn version(member: &LocalMember, head: &Parts) -> Answer {
     let cluster = member.reader.cluster_version();
     let versions = Versions {
         etcdserver: &member.config.reported_version,
@@ -32,7 +32,7 @@ pub(super) fn version(member: &Member, head: &Parts) -> Answer {
 }
 
 /// Answers `/metrics` in Prometheus' text format.
-pub(super) fn metrics(member: &Member) -> Answer {
+pub(super) fn metrics(member: &LocalMember) -> Answer {
     let mut answer = Response::new(metrics::render(member).into());
     answer.headers_mut().insert(
         header::CONTENT_TYPE,
@@ -42,7 +42,7 @@ pub(super) fn metrics(member: &Member) -> Answer {
 }
 
 /// Answers `/debug/vars` with etcd's variables, except those about Go's memory.
-pub(super) fn variables(member: &Member, head: &Parts) -> Answer {
+pub(super) fn variables(member: &LocalMember, head: &Parts) -> Answer {
     let raft = member.consensus.status();
     let state = match (raft.is_leader, raft.leader, raft.is_learner) {
         (true, ..) => "StateLeader",

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::{Answer, query, refuse_other_than_get, text};
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 /// The checks of `/livez`: the member itself works.
 const LIVE: &[Check] = &[Check::SerializableRead];
@@ -62,7 +62,7 @@ pub(super) fn find(path: &str) -> Option<Probe> {
 impl Probe {
     /// Runs the checks one after the other. The parameter `exclude` skips a check, and `verbose`
     /// lists the result of each.
-    pub(super) async fn answer(&self, member: &Member, head: &Parts) -> Answer {
+    pub(super) async fn answer(&self, member: &LocalMember, head: &Parts) -> Answer {
         if let Some(refusal) = refuse_other_than_get(&head.method) {
             return refusal;
         }
@@ -110,7 +110,7 @@ impl Check {
     }
 
     /// Runs the check. The error is etcd's text.
-    async fn run(self, member: &Member) -> Result<(), String> {
+    async fn run(self, member: &LocalMember) -> Result<(), String> {
         let corrupt = AlarmType::Corrupt as i32;
         let text = |status: GrpcStatus| status.message.into_owned();
         match self {
@@ -132,7 +132,7 @@ impl Check {
 }
 
 /// Makes a test read. It is linearizable unless `serializable` is true.
-pub(super) async fn read(member: &Member, serializable: bool) -> Result<(), GrpcStatus> {
+pub(super) async fn read(member: &LocalMember, serializable: bool) -> Result<(), GrpcStatus> {
     if !serializable {
         let barrier = member.consensus.read_barrier();
         let limit = member.config.request_timeout();

@@ -122,13 +122,13 @@ mod tests {
         lessor.applied(&changes.collect::<Vec<_>>());
     }
 
-    struct Member {
+    struct Fixture {
         clock: Arc<ManualClock>,
         lessor: Arc<Lessor>,
         log: Log,
     }
 
-    impl Member {
+    impl Fixture {
         /// A member that leads.
         fn new(checkpoint_interval: Option<Duration>) -> Self {
             let clock = Arc::new(ManualClock::default());
@@ -140,7 +140,7 @@ mod tests {
                 fate: Cell::new(Fate::Applied),
                 proposed: RefCell::default(),
             };
-            Member { clock, lessor, log }
+            Fixture { clock, lessor, log }
         }
 
         fn grant(&self, id: i64, ttl_secs: i64) {
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_lease_gets_a_checkpoint_per_interval_and_none_if_its_ttl_is_shorter() {
-        let member = Member::new(Some(INTERVAL));
+        let member = Fixture::new(Some(INTERVAL));
         member.grant(1, 1000);
         member.grant(2, 300);
         member.sleep_secs(299);
@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn a_new_leader_continues_from_the_checkpoint_or_else_from_the_whole_ttl() {
         for (interval, left) in [(Some(INTERVAL), 701), (None, 1001)] {
-            let member = Member::new(interval);
+            let member = Fixture::new(interval);
             member.grant(1, 1000);
             member.sleep_secs(300);
             member.scan();
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_renewal_is_answered_after_the_checkpoint_is_cleared() {
-        let member = Member::new(Some(INTERVAL));
+        let member = Fixture::new(Some(INTERVAL));
         member.grant(1, 1000);
         member.sleep_secs(300);
         assert_eq!(member.scan(), [(1, 700)]);
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn a_renewal_waits_for_a_pending_checkpoint() {
-        let member = Member::new(Some(INTERVAL));
+        let member = Fixture::new(Some(INTERVAL));
         member.grant(1, 1000);
         member.sleep_secs(300);
         member.log.fate.set(Fate::Pending);
@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn a_renewed_lease_still_gets_checkpoints() {
-        let member = Member::new(Some(INTERVAL));
+        let member = Fixture::new(Some(INTERVAL));
         member.grant(1, 600);
         member.sleep_secs(300);
         // A lease renewed right now has its whole TTL, so it needs no checkpoint.
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_member_that_loses_leadership_proposes_no_checkpoints_and_ends_waiting_renewals() {
-        let member = Member::new(Some(INTERVAL));
+        let member = Fixture::new(Some(INTERVAL));
         member.grant(1, 1000);
         member.sleep_secs(300);
         assert_eq!(member.scan(), [(1, 700)]);
@@ -313,7 +313,7 @@ mod tests {
 
     #[test]
     fn a_leader_with_checkpoints_off_clears_those_of_an_earlier_leader() {
-        let member = Member::new(None);
+        let member = Fixture::new(None);
         let facts = LeaseInfo {
             ttl_secs: 1000,
             remaining_secs: Some(10),
@@ -329,7 +329,7 @@ mod tests {
 
     #[test]
     fn a_revoked_lease_leaves_no_checkpoint_due() {
-        let member = Member::new(Some(INTERVAL));
+        let member = Fixture::new(Some(INTERVAL));
         member.grant(1, 1000);
         member.lessor.applied(&[LeaseChange::Revoked { id: 1 }]);
         member.sleep_secs(100);
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn checkpoints_are_batched_and_a_scan_proposes_a_limited_number() {
-        let member = Member::new(Some(INTERVAL));
+        let member = Fixture::new(Some(INTERVAL));
         (0..10_500).for_each(|id| member.grant(id, 1000));
         member.sleep_secs(300);
         for records in [BATCHES_PER_SCAN, 3, 0] {

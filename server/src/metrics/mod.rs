@@ -23,7 +23,7 @@ use std::sync::Arc;
 use keystead_counters::{Histogram, doubling};
 
 use crate::lease::Lessor;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use families::Families;
 use health::HealthChecks;
 
@@ -78,7 +78,7 @@ impl Metrics {
 
 /// Returns the text of `/metrics`. It takes about a millisecond and only briefly holds locks that
 /// writes need.
-pub fn render(member: &Member) -> String {
+pub fn render(member: &LocalMember) -> String {
     let mut families = Families::default();
     let calls: Vec<_> = member
         .metrics

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use keystead_raft::metrics::PeerMetrics;
 
 use super::families::{Families, Unit};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
 type Peer = (String, Arc<PeerMetrics>);
 
-pub(super) fn collect(member: &Member, families: &mut Families) {
+pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let me = format!("{:x}", member.headers.member_id());
     let members = member.consensus.members();
     let known = members

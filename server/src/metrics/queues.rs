@@ -4,10 +4,10 @@
 use keystead_raft::{QueueDepth, Unit};
 
 use super::families::Families;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::watch;
 
-pub(super) fn collect(member: &Member, families: &mut Families) {
+pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let shards = &member.metrics.shards;
     let watch_limit =
         watch::Limits::new(member.config.max_request_bytes).shard_bytes * shards.len();

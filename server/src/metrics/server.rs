@@ -9,16 +9,16 @@ use keystead_proto::internal::RecordKind;
 use super::calls::{self, ShardCalls};
 use super::families::{Families, Unit};
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
-pub(super) fn collect(member: &Member, calls: &[Arc<ShardCalls>], families: &mut Families) {
+pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     role(member, families);
     identity(member, families);
     counts(member, calls, families);
     applies(member, families);
 }
 
-fn role(member: &Member, families: &mut Families) {
+fn role(member: &LocalMember, families: &mut Families) {
     let status = member.consensus.status();
     let waiting = member.metrics.sum(|shard| shard.pending_proposals.get());
     for (name, help, value) in [
@@ -72,7 +72,7 @@ fn role(member: &Member, families: &mut Families) {
     }
 }
 
-fn identity(member: &Member, families: &mut Families) {
+fn identity(member: &LocalMember, families: &mut Families) {
     let id = format!("{:x}", member.headers.member_id());
     families.gauges(
         "etcd_server_id",
@@ -144,7 +144,7 @@ fn identity(member: &Member, families: &mut Families) {
     );
 }
 
-fn counts(member: &Member, calls: &[Arc<ShardCalls>], families: &mut Families) {
+fn counts(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     let counted = member.consensus.metrics();
     let slow_applies = counted.slow_applies.get() + calls::slow_reads(calls);
     for (name, help, count) in [
@@ -198,7 +198,7 @@ fn counts(member: &Member, calls: &[Arc<ShardCalls>], families: &mut Families) {
     );
 }
 
-fn applies(member: &Member, families: &mut Families) {
+fn applies(member: &LocalMember, families: &mut Families) {
     let applies = member.consensus.metrics().applies();
     let series = applies.map(|(kind, done, read)| {
         let labels = [

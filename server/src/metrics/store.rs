@@ -7,16 +7,16 @@ use keystead_mvcc::Read as _;
 
 use super::calls::{self, ShardCalls};
 use super::families::{Families, Unit};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 
-pub(super) fn collect(member: &Member, calls: &[Arc<ShardCalls>], families: &mut Families) {
+pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     contents(member, families);
     operations(member, calls, families);
     watches(member, families);
     durations(member, families);
 }
 
-fn contents(member: &Member, families: &mut Families) {
+fn contents(member: &LocalMember, families: &mut Families) {
     let store = member.reader.store();
     let sizes = store.sizes();
     let counted = member.consensus.metrics();
@@ -81,7 +81,7 @@ fn contents(member: &Member, families: &mut Families) {
     }
 }
 
-fn operations(member: &Member, calls: &[Arc<ShardCalls>], families: &mut Families) {
+fn operations(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     let operations = &member.consensus.metrics().operations;
     let store = member.consensus.counters().store;
     for (name, help, count) in [
@@ -120,7 +120,7 @@ fn operations(member: &Member, calls: &[Arc<ShardCalls>], families: &mut Familie
     }
 }
 
-fn watches(member: &Member, families: &mut Families) {
+fn watches(member: &LocalMember, families: &mut Families) {
     let sum = |count: fn(&crate::watch::WatchMetrics) -> u64| {
         let counted = |shard: &super::ShardMetrics| shard.watch.get().map_or(0, |it| count(it));
         member.metrics.sum(counted)
@@ -151,7 +151,7 @@ fn watches(member: &Member, families: &mut Families) {
     );
 }
 
-fn durations(member: &Member, families: &mut Families) {
+fn durations(member: &LocalMember, families: &mut Families) {
     let (log, counted) = (member.consensus.log_durations(), member.consensus.metrics());
     for (name, help, unit, read) in [
         (

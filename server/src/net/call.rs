@@ -28,11 +28,11 @@ pub struct Call {
     pub metadata: Metadata,
     parts: Parts,
     incoming: Incoming,
-    reply: Reply,
+    responder: Responder,
 }
 
 /// Answers one call. Dropping it without an answer resets the stream.
-pub struct Reply {
+pub struct Responder {
     respond: SendResponse<Bytes>,
     backlog: Rc<Backlog>,
     meter: CallMeter,
@@ -48,24 +48,24 @@ impl Call {
         meter: CallMeter,
     ) -> Option<Self> {
         let (parts, body) = request.into_parts();
-        let reply = Reply {
+        let responder = Responder {
             respond,
             backlog,
             meter,
         };
-        match read_head(&parts, &reply.meter) {
+        match read_head(&parts, &responder.meter) {
             Ok((metadata, encoding)) => {
                 let gzip = encoding == Encoding::Gzip;
                 let incoming = Incoming::new(body, max_message_bytes, gzip);
                 Some(Self {
                     metadata,
                     incoming,
-                    reply,
+                    responder,
                     parts,
                 })
             }
             Err((http, status)) => {
-                reply.refuse_with(http, &status);
+                responder.refuse_with(http, &status);
                 None
             }
         }
@@ -84,7 +84,7 @@ impl Call {
     /// Reads the message of a unary call and passes it to `then`. Usually the message has already
     /// arrived, and `then` runs at once; otherwise it runs in a task of its own. A call without a
     /// message is refused.
-    pub fn unary(mut self, then: impl FnOnce(Bytes, Metadata, Reply) + 'static) {
+    pub fn unary(mut self, then: impl FnOnce(Bytes, Metadata, Responder) + 'static) {
         self.incoming.expect_unary();
         self.with_message(GrpcStatus::NO_MESSAGE, then);
     }
@@ -103,38 +103,38 @@ impl Call {
 
     /// Waits while too many answers of the call's connection are unsent.
     pub async fn room_for_answer(&self) {
-        self.reply.backlog.room().await;
+        self.responder.backlog.room().await;
     }
 
     /// Like [`Call::unary`], for a call that is answered with a stream. grpc-go has other errors for these.
-    pub fn server_stream(self, then: impl FnOnce(Bytes, Metadata, Reply) + 'static) {
+    pub fn server_stream(self, then: impl FnOnce(Bytes, Metadata, Responder) + 'static) {
         self.with_message(GrpcStatus::NO_MESSAGE_FOR_STREAM, then);
     }
 
     fn with_message(
         mut self,
         missing: GrpcStatus,
-        then: impl FnOnce(Bytes, Metadata, Reply) + 'static,
+        then: impl FnOnce(Bytes, Metadata, Responder) + 'static,
     ) {
         let mut unregistered = Context::from_waker(Waker::noop());
         match self.incoming.poll_message(&mut unregistered) {
-            Poll::Ready(message) => pass_on(message, &missing, self.metadata, self.reply, then),
+            Poll::Ready(message) => pass_on(message, &missing, self.metadata, self.responder, then),
             Poll::Pending => self.await_message(missing, Box::new(then)),
         }
     }
 
     /// Not generic, so that the task is compiled once for all methods.
-    fn await_message(self, missing: GrpcStatus, then: Box<dyn FnOnce(Bytes, Metadata, Reply)>) {
+    fn await_message(self, missing: GrpcStatus, then: Box<dyn FnOnce(Bytes, Metadata, Responder)>) {
         let Self {
             metadata,
             mut incoming,
-            reply,
+            responder,
             ..
         } = self;
         spawn_local(async move {
             let message = message_within(metadata.timeout, &mut incoming).await;
-            reply.backlog.room().await;
-            pass_on(message, &missing, metadata, reply, then);
+            responder.backlog.room().await;
+            pass_on(message, &missing, metadata, responder, then);
         });
     }
 
@@ -143,22 +143,22 @@ impl Call {
     /// # Errors
     /// [`Closed`] when the client is gone.
     pub fn stream(self) -> Result<(Metadata, Incoming, Outgoing), Closed> {
-        let incoming = self.incoming.counted_by(self.reply.meter.received());
-        Ok((self.metadata, incoming, self.reply.open()?))
+        let incoming = self.incoming.counted_by(self.responder.meter.received());
+        Ok((self.metadata, incoming, self.responder.open()?))
     }
 
     /// Ready when the client is gone.
     pub fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
-        self.reply.poll_closed(cx)
+        self.responder.poll_closed(cx)
     }
 
     /// Refuses the call.
     pub fn refuse(self, status: &GrpcStatus) {
-        self.reply.refuse(status);
+        self.responder.refuse(status);
     }
 }
 
-impl Reply {
+impl Responder {
     /// Answers with one message and the status OK. The message must have its prefix, as
     /// [`grpc::framed`] creates it.
     pub fn answer(mut self, framed: Bytes) {
@@ -214,16 +214,16 @@ fn pass_on(
     message: Result<Option<Bytes>, GrpcStatus>,
     missing: &GrpcStatus,
     metadata: Metadata,
-    mut reply: Reply,
-    then: impl FnOnce(Bytes, Metadata, Reply),
+    mut responder: Responder,
+    then: impl FnOnce(Bytes, Metadata, Responder),
 ) {
     match message {
         Ok(Some(message)) => {
-            reply.meter.take_request(&message);
-            then(message, metadata, reply);
+            responder.meter.take_request(&message);
+            then(message, metadata, responder);
         }
-        Ok(None) => reply.refuse(missing),
-        Err(status) => reply.refuse(&status),
+        Ok(None) => responder.refuse(missing),
+        Err(status) => responder.refuse(&status),
     }
 }
 

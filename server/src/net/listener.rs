@@ -1,4 +1,4 @@
-//! The listening sockets for clients and members: TCP ports and Unix sockets. The node binds them,
+//! The listening sockets for clients and members: TCP ports and Unix sockets. `RunningMember` binds them,
 //! the acceptor accepts connections, and the shards serve those. This file never reads or writes a
 //! connection.
 

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use http::Response;
 
-pub use call::{Call, Reply};
+pub use call::{Call, Responder};
 
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
@@ -47,7 +47,7 @@ pub use shard::{Shards, StartShards};
 /// Executes the calls and HTTP requests of one shard.
 pub trait Handler: 'static {
     /// Handles one call. It runs on the shard's thread and must not block. It may answer at once,
-    /// spawn a local task, or keep the call's [`Reply`] for later.
+    /// spawn a local task, or keep the call's [`Responder`] for later.
     fn handle(self: &Rc<Self>, call: Call);
 
     /// Returns the call counter for a new connection. `remote` is None for a Unix socket.

@@ -1,5 +1,5 @@
 //! The shards: threads that each serve their own connections on a single-threaded runtime. Shards
-//! share only what their handlers share. The node starts and stops them.
+//! share only what their handlers share. `RunningMember` starts and stops them.
 
 use std::io;
 use std::rc::Rc;

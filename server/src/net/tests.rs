@@ -49,16 +49,16 @@ impl Handler for Echo {
 
     fn handle(self: &Rc<Self>, call: Call) {
         match call.path() {
-            "/t/Echo" => call.unary(|message, _, reply| reply.answer(framed(&message))),
-            "/t/Length" => {
-                call.unary(|message, _, reply| reply.answer(framed(&message.len().to_be_bytes())))
-            }
-            "/t/Big" => call.unary(|_, _, reply| reply.answer(framed(&vec![7; BIG_BYTES]))),
+            "/t/Echo" => call.unary(|message, _, responder| responder.answer(framed(&message))),
+            "/t/Length" => call.unary(|message, _, responder| {
+                responder.answer(framed(&message.len().to_be_bytes()))
+            }),
+            "/t/Big" => call.unary(|_, _, responder| responder.answer(framed(&vec![7; BIG_BYTES]))),
             "/t/Page" => {
                 let pages = self.pages.clone();
-                call.unary(move |_, _, reply| {
+                call.unary(move |_, _, responder| {
                     pages.fetch_add(1, Ordering::Relaxed);
-                    reply.answer(framed(&vec![7; PAGE_BYTES]));
+                    responder.answer(framed(&vec![7; PAGE_BYTES]));
                 })
             }
             "/t/Stream" => stream(call),

@@ -19,24 +19,24 @@ use keystead_proto::etcdserverpb::{
     AuthUserRevokeRoleResponse, AuthenticateRequest, AuthenticateResponse, ResponseHeader,
 };
 use keystead_proto::internal::{Authenticate, RecordKind};
-use keystead_state::{self as state, Refusal, Reply as Answer};
+use keystead_state::{self as state, Refusal, Reply};
 use prost::Message;
 
 use super::{refuse_unknown, unary};
 use crate::auth::{Caller, NoToken, PasswordError};
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::Metadata;
 
 /// The Auth service.
 #[derive(Clone)]
 pub(super) struct Auth {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
 }
 
 impl Auth {
-    pub(super) fn new(member: Arc<Member>) -> Self {
+    pub(super) fn new(member: Arc<LocalMember>) -> Self {
         Self { member }
     }
 
@@ -110,7 +110,7 @@ impl Auth {
         _: &Metadata,
         request: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, GrpcStatus> {
-        let Member {
+        let LocalMember {
             reader,
             consensus,
             passwords,
@@ -135,7 +135,7 @@ impl Auth {
                 self.member
                     .propose_for(&Caller::Anonymous, RecordKind::Authenticate, payload);
             let mut response = match applied.await? {
-                Answer::Authenticate(response) => response,
+                Reply::Authenticate(response) => response,
                 other => return Err(GrpcStatus::mismatched(&other)),
             };
             if users.revision() == reader.auth().revision() {
@@ -315,7 +315,7 @@ impl Auth {
     ) -> Result<Option<ResponseHeader>, GrpcStatus> {
         let payload = request.encode_to_vec().into();
         match self.member.propose_for(caller, kind, payload).await? {
-            Answer::Done { revision } => Ok(Some(self.member.headers.at(revision))),
+            Reply::Done { revision } => Ok(Some(self.member.headers.at(revision))),
             other => Err(GrpcStatus::mismatched(&other)),
         }
     }

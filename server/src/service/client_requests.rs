@@ -8,12 +8,12 @@ use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Outcome, RangeAnswer, Refusal, range};
 
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 
 /// The client of a call, identified by the call's metadata.
 pub(super) struct ClientRequests {
-    pub(super) member: Arc<Member>,
+    pub(super) member: Arc<LocalMember>,
     pub(super) metadata: Metadata,
 }
 

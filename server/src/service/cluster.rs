@@ -13,7 +13,7 @@ use keystead_raft::MemberChange;
 
 use super::{refuse_unknown, unary};
 use crate::error::GrpcStatus;
-use crate::member::Member as Local;
+use crate::local_member::LocalMember;
 use crate::member_changes;
 use crate::net::Call;
 use crate::net::grpc::Metadata;
@@ -21,11 +21,11 @@ use crate::net::grpc::Metadata;
 /// The Cluster service.
 #[derive(Clone)]
 pub(super) struct Cluster {
-    local: Arc<Local>,
+    local: Arc<LocalMember>,
 }
 
 impl Cluster {
-    pub(super) fn new(local: Arc<Local>) -> Self {
+    pub(super) fn new(local: Arc<LocalMember>) -> Self {
         Self { local }
     }
 

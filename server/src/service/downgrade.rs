@@ -8,7 +8,7 @@ use prost::Message;
 
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::member_attributes::CLUSTER_VERSION;
 
 /// A major and a minor version.
@@ -16,7 +16,7 @@ type Version = (u64, u64);
 
 /// Validates, starts or cancels a downgrade. As in etcd, the answer has the cluster version before it.
 pub(super) async fn answer(
-    member: &Member,
+    member: &LocalMember,
     caller: &Caller,
     request: &DowngradeRequest,
 ) -> Result<DowngradeResponse, GrpcStatus> {
@@ -64,7 +64,7 @@ pub(super) async fn answer(
 }
 
 /// Returns the downgrade in progress, for Status.
-pub(super) fn info(member: &Member) -> DowngradeInfo {
+pub(super) fn info(member: &LocalMember) -> DowngradeInfo {
     let target = member.reader.downgrade_target();
     DowngradeInfo {
         enabled: target.is_some(),

@@ -20,7 +20,7 @@ use super::lock_queue::{
 use super::stream_monitor::StreamMonitor;
 use super::waiting_call::{WaitingCall, answer_unary};
 use crate::error::{Code, GrpcStatus};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::task::spawn_local;
@@ -33,14 +33,14 @@ const MISSING_LEADER: &str = "\"leader\" field must be provided";
 /// The Election service of one shard.
 #[derive(Clone)]
 pub(super) struct Election {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     changes: Changes,
     stream_monitor: std::rc::Rc<StreamMonitor>,
 }
 
 impl Election {
     pub(super) fn new(
-        member: Arc<Member>,
+        member: Arc<LocalMember>,
         changes: Changes,
         stream_monitor: std::rc::Rc<StreamMonitor>,
     ) -> Self {
@@ -239,7 +239,7 @@ impl Client {
 
 /// Follows the leaders of an election and everything that they proclaim.
 struct Leaders {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     queue: LockQueue,
     /// The key of the current leader.
     leader: Option<Bytes>,

@@ -11,22 +11,24 @@ use crate::net::grpc::framed;
 use crate::task::spawn_local;
 
 pub(super) fn check(call: Call) {
-    call.unary(|message, _, reply| match decode(&message).map(status) {
-        Ok(answer) if answer.status() == ServingStatus::Serving => reply.answer(framed(&answer)),
-        Ok(_) => reply.refuse(&GrpcStatus::UNKNOWN_HEALTH_SERVICE),
-        Err(status) => reply.refuse(&status),
+    call.unary(|message, _, responder| match decode(&message).map(status) {
+        Ok(answer) if answer.status() == ServingStatus::Serving => {
+            responder.answer(framed(&answer))
+        }
+        Ok(_) => responder.refuse(&GrpcStatus::UNKNOWN_HEALTH_SERVICE),
+        Err(status) => responder.refuse(&status),
     });
 }
 
 /// Sends one status and stays open, because the status does not change while the member serves.
 /// Unlike Check, it accepts unknown names.
 pub(super) fn watch(call: Call) {
-    call.server_stream(|message, _, reply| {
+    call.server_stream(|message, _, responder| {
         let request = match decode_in_stream(&message) {
             Ok(request) => request,
-            Err(status) => return reply.refuse(&status),
+            Err(status) => return responder.refuse(&status),
         };
-        let Ok(mut outgoing) = reply.open() else {
+        let Ok(mut outgoing) = responder.open() else {
             return;
         };
         outgoing.try_send_framed(framed(&status(request)));

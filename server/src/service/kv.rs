@@ -13,28 +13,28 @@ use keystead_proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, TxnResponse,
 };
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Refusal, Reply as Answer, check, nesting, quota, txn};
+use keystead_state::{Refusal, Reply, check, nesting, quota, txn};
 
 use super::pending_reads::{PendingReads, overdue};
 use super::{decode, identify, range_answer};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::grpc::{Metadata, framed};
-use crate::net::{Call, Reply};
+use crate::net::{Call, Responder};
 use crate::proposals::Proposals;
 use crate::task::spawn_local;
 
 /// The KV service of one shard.
 #[derive(Clone)]
 pub(super) struct Kv {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     proposals: Rc<Proposals>,
     reads: Rc<PendingReads>,
 }
 
 impl Kv {
-    pub(super) fn new(member: Arc<Member>, proposals: Rc<Proposals>) -> Self {
+    pub(super) fn new(member: Arc<LocalMember>, proposals: Rc<Proposals>) -> Self {
         let reads = PendingReads::new(member.clone());
         Self {
             member,
@@ -45,16 +45,22 @@ impl Kv {
 
     pub(super) fn range(&self, call: Call) {
         let kv = self.clone();
-        call.unary(move |message, metadata, reply| match read_range(message) {
-            Ok(request) if request.serializable => kv.answer_range(request, metadata, reply),
-            Ok(_) if kv.member.consensus.is_learner() => {
-                reply.refuse(&Refusal::LearnerUnsupported.into());
-            }
-            Ok(request) => kv.when_current(metadata, reply, move |kv, metadata, reply| {
-                kv.answer_range(request, metadata, reply);
-            }),
-            Err(status) => reply.refuse(&status),
-        });
+        call.unary(
+            move |message, metadata, responder| match read_range(message) {
+                Ok(request) if request.serializable => {
+                    kv.answer_range(request, metadata, responder)
+                }
+                Ok(_) if kv.member.consensus.is_learner() => {
+                    responder.refuse(&Refusal::LearnerUnsupported.into());
+                }
+                Ok(request) => {
+                    kv.when_current(metadata, responder, move |kv, metadata, responder| {
+                        kv.answer_range(request, metadata, responder);
+                    })
+                }
+                Err(status) => responder.refuse(&status),
+            },
+        );
     }
 
     pub(super) fn put(&self, call: Call) {
@@ -77,31 +83,31 @@ impl Kv {
     pub(super) fn txn(&self, call: Call) {
         let kv = self.clone();
         call.unary(
-            move |message, metadata, reply| match kv.read_txn(&message) {
+            move |message, metadata, responder| match kv.read_txn(&message) {
                 Ok(request) if txn::is_serializable(&request) => {
-                    kv.answer_txn(request, metadata, reply);
+                    kv.answer_txn(request, metadata, responder);
                 }
                 Ok(request) if txn::is_read_only(&request) => {
-                    kv.when_current(metadata, reply, move |kv, metadata, reply| {
-                        kv.answer_txn(request, metadata, reply);
+                    kv.when_current(metadata, responder, move |kv, metadata, responder| {
+                        kv.answer_txn(request, metadata, responder);
                     })
                 }
                 Ok(_) => match kv.member.record(RecordKind::Txn, message) {
-                    Ok(record) => kv.submit(record, metadata, reply),
-                    Err(refusal) => reply.refuse(&refusal.into()),
+                    Ok(record) => kv.submit(record, metadata, responder),
+                    Err(refusal) => responder.refuse(&refusal.into()),
                 },
-                Err(status) => reply.refuse(&status),
+                Err(status) => responder.refuse(&status),
             },
         );
     }
 
     pub(super) fn compact(&self, call: Call) {
         let member = self.member.clone();
-        call.unary(move |message, metadata, reply| {
+        call.unary(move |message, metadata, responder| {
             spawn_local(async move {
                 match compact(&member, message, &metadata).await {
-                    Ok(answer) => reply.answer(answer),
-                    Err(status) => reply.refuse(&status),
+                    Ok(answer) => responder.answer(answer),
+                    Err(status) => responder.refuse(&status),
                 }
             });
         });
@@ -114,23 +120,25 @@ impl Kv {
         admit: impl FnOnce(&Self, Bytes) -> Result<Record, GrpcStatus> + 'static,
     ) {
         let kv = self.clone();
-        call.unary(move |message, metadata, reply| match admit(&kv, message) {
-            Ok(record) => kv.submit(record, metadata, reply),
-            Err(status) => reply.refuse(&status),
-        });
+        call.unary(
+            move |message, metadata, responder| match admit(&kv, message) {
+                Ok(record) => kv.submit(record, metadata, responder),
+                Err(status) => responder.refuse(&status),
+            },
+        );
     }
 
     /// Proposes a record for the caller. Permissions are checked when the record is applied.
-    fn submit(&self, mut record: Record, metadata: Metadata, reply: Reply) {
+    fn submit(&self, mut record: Record, metadata: Metadata, responder: Responder) {
         let timeout = metadata.timeout;
         identify(
             self,
             &self.member,
             metadata,
-            reply,
-            move |kv, caller, reply| {
+            responder,
+            move |kv, caller, responder| {
                 caller.sign(&mut record);
-                kv.proposals.submit(record, reply, timeout);
+                kv.proposals.submit(record, responder, timeout);
             },
         );
     }
@@ -139,16 +147,16 @@ impl Kv {
     fn when_current(
         &self,
         metadata: Metadata,
-        reply: Reply,
-        then: impl FnOnce(&Self, Metadata, Reply) + 'static,
+        responder: Responder,
+        then: impl FnOnce(&Self, Metadata, Responder) + 'static,
     ) {
         match self.member.consensus.try_read_barrier() {
-            Some(Ok(())) => then(self, metadata, reply),
-            Some(Err(refusal)) => reply.refuse(&refusal.into()),
+            Some(Ok(())) => then(self, metadata, responder),
+            Some(Err(refusal)) => responder.refuse(&refusal.into()),
             None => {
                 let kv = self.clone();
-                let answer = move |metadata, reply| then(&kv, metadata, reply);
-                self.reads.add(metadata, reply, answer);
+                let answer = move |metadata, responder| then(&kv, metadata, responder);
+                self.reads.add(metadata, responder, answer);
             }
         }
     }
@@ -160,37 +168,40 @@ impl Kv {
         Ok(request)
     }
 
-    fn answer_range(&self, request: RangeRequest, metadata: Metadata, reply: Reply) {
+    fn answer_range(&self, request: RangeRequest, metadata: Metadata, responder: Responder) {
         identify(
             self,
             &self.member,
             metadata,
-            reply,
-            move |kv, caller, reply| {
-                range_answer::answer(&kv.member, request, caller, reply);
+            responder,
+            move |kv, caller, responder| {
+                range_answer::answer(&kv.member, request, caller, responder);
             },
         );
     }
 
-    fn answer_txn(&self, request: TxnRequest, metadata: Metadata, reply: Reply) {
+    fn answer_txn(&self, request: TxnRequest, metadata: Metadata, responder: Responder) {
         identify(
             self,
             &self.member,
             metadata,
-            reply,
-            move |kv, caller, reply| match read_for(&kv.member, &request, &caller) {
+            responder,
+            move |kv, caller, responder| match read_for(&kv.member, &request, &caller) {
                 Ok(mut response) => {
                     kv.member.headers.complete(&mut response.header);
-                    reply.answer(framed(&response));
+                    responder.answer(framed(&response));
                 }
-                Err(refusal) => reply.refuse(&refusal.into()),
+                Err(refusal) => responder.refuse(&refusal.into()),
             },
         );
     }
 }
 
 /// Waits until the applied state is current, up to the timeout of the server or the client.
-pub(super) async fn read_barrier(member: &Member, metadata: &Metadata) -> Result<(), GrpcStatus> {
+pub(super) async fn read_barrier(
+    member: &LocalMember,
+    metadata: &Metadata,
+) -> Result<(), GrpcStatus> {
     let limit = member.call_timeout(metadata);
     match tokio::time::timeout(limit, member.consensus.read_barrier()).await {
         Ok(current) => Ok(current?),
@@ -207,7 +218,7 @@ pub(super) fn read_range(message: Bytes) -> Result<RangeRequest, GrpcStatus> {
 
 /// Executes a read-only transaction.
 fn read_for(
-    member: &Member,
+    member: &LocalMember,
     request: &TxnRequest,
     caller: &Caller,
 ) -> Result<TxnResponse, Refusal> {
@@ -219,7 +230,7 @@ fn read_for(
 }
 
 async fn compact(
-    member: &Member,
+    member: &LocalMember,
     message: Bytes,
     metadata: &Metadata,
 ) -> Result<Bytes, GrpcStatus> {
@@ -229,7 +240,7 @@ async fn compact(
         .propose_for(&caller, RecordKind::Compaction, message)
         .await?
     {
-        Answer::Compaction(mut response) => {
+        Reply::Compaction(mut response) => {
             if request.physical {
                 member
                     .consensus

@@ -22,9 +22,9 @@ use super::{decode, decode_in_stream, identify};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
 use crate::lease::{Lessor, Renewal, Renewals};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::grpc::{Incoming, Metadata, Outgoing, framed};
-use crate::net::{Call, Reply};
+use crate::net::{Call, Responder};
 use crate::proposals::Proposals;
 use crate::task::spawn_local;
 
@@ -37,7 +37,7 @@ const MAX_UNSENT_ANSWERS: usize = 1024;
 /// The Lease service of one shard.
 #[derive(Clone)]
 pub(super) struct Lease {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     lessor: Arc<Lessor>,
     renewals: Renewals,
     proposals: Rc<Proposals>,
@@ -46,7 +46,7 @@ pub(super) struct Lease {
 
 impl Lease {
     pub(super) fn new(
-        member: Arc<Member>,
+        member: Arc<LocalMember>,
         lessor: Arc<Lessor>,
         proposals: Rc<Proposals>,
         stream_monitor: Rc<StreamMonitor>,
@@ -87,11 +87,11 @@ impl Lease {
 
     pub(super) fn time_to_live(&self, call: Call) {
         let lease = self.clone();
-        call.unary(move |message, metadata, reply| {
+        call.unary(move |message, metadata, responder| {
             spawn_local(async move {
                 match lease.find_time_to_live(&message, &metadata).await {
-                    Ok(response) => reply.answer(framed(&response)),
-                    Err(status) => reply.refuse(&status),
+                    Ok(response) => responder.answer(framed(&response)),
+                    Err(status) => responder.refuse(&status),
                 }
             });
         });
@@ -99,15 +99,16 @@ impl Lease {
 
     pub(super) fn leases(&self, call: Call) {
         let lease = self.clone();
-        call.unary(move |message, metadata, reply| {
+        call.unary(move |message, metadata, responder| {
             if let Err(status) = decode::<LeaseLeasesRequest>(&message) {
-                return reply.refuse(&status);
+                return responder.refuse(&status);
             }
-            let list = |lease: &Self, caller: Caller, reply: Reply| match lease.list(&caller) {
-                Ok(response) => reply.answer(framed(&response)),
-                Err(refusal) => reply.refuse(&refusal.into()),
-            };
-            identify(&lease, &lease.member, metadata, reply, list);
+            let list =
+                |lease: &Self, caller: Caller, responder: Responder| match lease.list(&caller) {
+                    Ok(response) => responder.answer(framed(&response)),
+                    Err(refusal) => responder.refuse(&refusal.into()),
+                };
+            identify(&lease, &lease.member, metadata, responder, list);
         });
     }
 
@@ -141,26 +142,26 @@ impl Lease {
     ) {
         let lease = self.clone();
         call.unary(
-            move |message, metadata, reply| match admit(&lease, message) {
-                Ok(record) => lease.submit(record, metadata, reply),
-                Err(status) => reply.refuse(&status),
+            move |message, metadata, responder| match admit(&lease, message) {
+                Ok(record) => lease.submit(record, metadata, responder),
+                Err(status) => responder.refuse(&status),
             },
         );
     }
 
-    fn submit(&self, mut record: Record, metadata: Metadata, reply: Reply) {
+    fn submit(&self, mut record: Record, metadata: Metadata, responder: Responder) {
         let timeout = metadata.timeout;
         identify(
             self,
             &self.member,
             metadata,
-            reply,
-            move |lease, caller, reply| {
+            responder,
+            move |lease, caller, responder| {
                 if let Err(refusal) = caller.permit(&lease.member.reader, Auth::permit_user) {
-                    return reply.refuse(&refusal.into());
+                    return responder.refuse(&refusal.into());
                 }
                 caller.sign(&mut record);
-                lease.proposals.submit(record, reply, timeout);
+                lease.proposals.submit(record, responder, timeout);
             },
         );
     }
@@ -277,7 +278,7 @@ impl Lease {
 /// # Errors
 /// [`Refusal::LeaseTtlTooLarge`].
 pub(super) fn grant_record(
-    member: &Member,
+    member: &LocalMember,
     mut request: LeaseGrantRequest,
 ) -> Result<Record, Refusal> {
     check::lease_grant(&request)?;
@@ -289,7 +290,7 @@ pub(super) fn grant_record(
 }
 
 /// Returns a random positive id that no lease has.
-fn random_id(member: &Member) -> i64 {
+fn random_id(member: &LocalMember) -> i64 {
     loop {
         // Every `RandomState` has new random keys.
         let id = (RandomState::new().hash_one(member.headers.member_id()) >> 1) as i64;

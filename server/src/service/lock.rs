@@ -7,14 +7,14 @@ use bytes::Bytes;
 use keystead_proto::etcdserverpb::DeleteRangeRequest;
 use keystead_proto::internal::RecordKind;
 use keystead_proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
-use keystead_state::{Reply as Answer, check};
+use keystead_state::{Reply, check};
 use prost::Message;
 
 use super::client_requests::ClientRequests;
 use super::lock_queue::{LockQueue, QueueEntry, session_error};
 use super::waiting_call::{WaitingCall, answer_unary};
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::Metadata;
 use crate::watch::Changes;
@@ -22,12 +22,12 @@ use crate::watch::Changes;
 /// The Lock service of one shard.
 #[derive(Clone)]
 pub(super) struct Lock {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     changes: Changes,
 }
 
 impl Lock {
-    pub(super) fn new(member: Arc<Member>, changes: Changes) -> Self {
+    pub(super) fn new(member: Arc<LocalMember>, changes: Changes) -> Self {
         Self { member, changes }
     }
 
@@ -77,7 +77,7 @@ async fn release(
         .propose(RecordKind::DeleteRange, request.encode_to_vec().into())
         .await?
     {
-        Answer::DeleteRange(mut response) => {
+        Reply::DeleteRange(mut response) => {
             client.member.headers.complete(&mut response.header);
             Ok(UnlockResponse {
                 header: response.header,

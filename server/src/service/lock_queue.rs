@@ -13,7 +13,7 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_proto::internal::RecordKind;
 use keystead_proto::mvccpb::KeyValue;
-use keystead_state::{Refusal, Reply as Answer, check, quota};
+use keystead_state::{Refusal, Reply, check, quota};
 use prost::Message;
 
 use super::client_requests::ClientRequests;
@@ -252,7 +252,7 @@ pub(super) async fn session_lease(client: &ClientRequests, lease: i64) -> Result
         },
     )?;
     match client.grant(record).await? {
-        Answer::LeaseGrant(granted) => Ok(granted.id),
+        Reply::LeaseGrant(granted) => Ok(granted.id),
         other => Err(GrpcStatus::mismatched(&other)),
     }
 }
@@ -286,7 +286,7 @@ async fn commit(client: &ClientRequests, txn: TxnRequest) -> Result<TxnResponse,
         .propose(RecordKind::Txn, txn.encode_to_vec().into())
         .await?
     {
-        Answer::Txn(mut response) => {
+        Reply::Txn(mut response) => {
             member.headers.complete(&mut response.header);
             Ok(response)
         }

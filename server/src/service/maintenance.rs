@@ -13,14 +13,14 @@ use keystead_proto::etcdserverpb::{
     MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
 };
 use keystead_proto::internal::RecordKind;
-use keystead_state::{Refusal, Reply as Answer};
+use keystead_state::{Refusal, Reply};
 use prost::Message;
 
 use super::{downgrade, refuse_unknown, unary};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
+use crate::local_member::LocalMember;
 use crate::low_priority::spawn_low_priority;
-use crate::member::Member;
 use crate::net::Call;
 use crate::net::grpc::Metadata;
 
@@ -30,11 +30,11 @@ pub(crate) const STORAGE_VERSION: &str = "3.6.0";
 /// The Maintenance service.
 #[derive(Clone)]
 pub(super) struct Maintenance {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
 }
 
 impl Maintenance {
-    pub(super) fn new(member: Arc<Member>) -> Self {
+    pub(super) fn new(member: Arc<LocalMember>) -> Self {
         Self { member }
     }
 
@@ -205,7 +205,7 @@ impl Maintenance {
             .propose_for(caller, RecordKind::Alarm, request.encode_to_vec().into())
             .await?
         {
-            Answer::Alarm(mut response) => {
+            Reply::Alarm(mut response) => {
                 self.member.headers.complete(&mut response.header);
                 Ok(response)
             }

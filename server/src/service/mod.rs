@@ -39,10 +39,10 @@ use prost::Message;
 use crate::auth::Caller;
 use crate::error::{Code, GrpcStatus};
 use crate::lease::Lessor;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::metrics::{ClientMeter, ShardMetrics};
 use crate::net::grpc::Metadata;
-use crate::net::{Call, Handler, HttpRequest, Reply, ResponseBody};
+use crate::net::{Call, Handler, HttpRequest, Responder, ResponseBody};
 use crate::proposals::Proposals;
 use crate::task::spawn_local;
 use crate::watch::{Hub, HubQueue, Limits};
@@ -147,7 +147,7 @@ const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// The services of one shard.
 pub struct Services {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     metrics: Arc<ShardMetrics>,
     admission: Admission,
     kv: Kv,
@@ -164,7 +164,7 @@ impl Services {
     /// Starts the services on the current thread, which must be the shard's. `hub_queue` and
     /// `metrics` are those of this shard.
     pub(crate) fn start(
-        member: &Arc<Member>,
+        member: &Arc<LocalMember>,
         lessor: &Arc<Lessor>,
         hub_queue: Arc<HubQueue>,
         metrics: Arc<ShardMetrics>,
@@ -267,7 +267,7 @@ impl Services {
 }
 
 /// Starts the shard's watch hub.
-fn start_hub(member: &Arc<Member>, hub_queue: Arc<HubQueue>) -> Rc<Hub<Store>> {
+fn start_hub(member: &Arc<LocalMember>, hub_queue: Arc<HubQueue>) -> Rc<Hub<Store>> {
     let history = member.reader.store().clone();
     let limits = Limits::new(member.config.max_request_bytes);
     let hub = Hub::new(history, Box::new(member.headers.clone()), hub_queue, limits);
@@ -280,20 +280,20 @@ fn start_hub(member: &Arc<Member>, hub_queue: Arc<HubQueue>) -> Rc<Hub<Store>> {
 /// invalid token is refused.
 fn identify<S: Clone + 'static>(
     service: &S,
-    member: &Arc<Member>,
+    member: &Arc<LocalMember>,
     metadata: Metadata,
-    reply: Reply,
-    then: impl FnOnce(&S, Caller, Reply) + 'static,
+    responder: Responder,
+    then: impl FnOnce(&S, Caller, Responder) + 'static,
 ) {
     match member.caller_now(&metadata) {
-        Some(Ok(caller)) => then(service, caller, reply),
-        Some(Err(refusal)) => reply.refuse(&refusal.into()),
+        Some(Ok(caller)) => then(service, caller, responder),
+        Some(Err(refusal)) => responder.refuse(&refusal.into()),
         None => {
             let (service, member) = (service.clone(), member.clone());
             spawn_local(async move {
                 match member.caller(&metadata).await {
-                    Ok(caller) => then(&service, caller, reply),
-                    Err(refusal) => reply.refuse(&refusal.into()),
+                    Ok(caller) => then(&service, caller, responder),
+                    Err(refusal) => responder.refuse(&refusal.into()),
                 }
             });
         }

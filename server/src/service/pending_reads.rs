@@ -11,8 +11,8 @@ use keystead_state::Refusal;
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::GrpcStatus;
-use crate::member::Member;
-use crate::net::Reply;
+use crate::local_member::LocalMember;
+use crate::net::Responder;
 use crate::net::grpc::Metadata;
 use crate::task::spawn_local;
 
@@ -21,7 +21,7 @@ const MAX_READS: usize = 16 << 10;
 
 /// The reads of one shard that have arrived in this turn.
 pub(super) struct PendingReads {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     arrived: RefCell<Vec<PendingRead>>,
     /// The reads that wait, of this turn and of earlier ones.
     count: Cell<usize>,
@@ -29,13 +29,13 @@ pub(super) struct PendingReads {
 
 struct PendingRead {
     metadata: Metadata,
-    reply: Reply,
+    responder: Responder,
     deadline: Instant,
-    answer: Box<dyn FnOnce(Metadata, Reply)>,
+    answer: Box<dyn FnOnce(Metadata, Responder)>,
 }
 
 impl PendingReads {
-    pub(super) fn new(member: Arc<Member>) -> Rc<Self> {
+    pub(super) fn new(member: Arc<LocalMember>) -> Rc<Self> {
         Rc::new(Self {
             member,
             arrived: RefCell::default(),
@@ -48,18 +48,18 @@ impl PendingReads {
     pub(super) fn add(
         self: &Rc<Self>,
         metadata: Metadata,
-        reply: Reply,
-        answer: impl FnOnce(Metadata, Reply) + 'static,
+        responder: Responder,
+        answer: impl FnOnce(Metadata, Responder) + 'static,
     ) {
         if self.count.get() == MAX_READS {
-            return reply.refuse(&Refusal::TooManyRequests.into());
+            return responder.refuse(&Refusal::TooManyRequests.into());
         }
         self.count.update(|count| count + 1);
         let deadline = Instant::now() + self.member.call_timeout(&metadata);
         let mut arrived = self.arrived.borrow_mut();
         arrived.push(PendingRead {
             metadata,
-            reply,
+            responder,
             deadline,
             answer: Box::new(answer),
         });
@@ -94,14 +94,14 @@ impl PendingReads {
 impl PendingRead {
     fn end(self, current: &Result<(), Refusal>) {
         match current {
-            Ok(()) => (self.answer)(self.metadata, self.reply),
-            Err(refusal) => self.reply.refuse(&refusal.clone().into()),
+            Ok(()) => (self.answer)(self.metadata, self.responder),
+            Err(refusal) => self.responder.refuse(&refusal.clone().into()),
         }
     }
 
-    fn time_out(self, member: &Member) {
+    fn time_out(self, member: &LocalMember) {
         let limit = member.call_timeout(&self.metadata);
-        self.reply.refuse(&overdue(&self.metadata, limit));
+        self.responder.refuse(&overdue(&self.metadata, limit));
     }
 }
 

@@ -12,8 +12,8 @@ use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
 
 use crate::auth::Caller;
-use crate::member::Member;
-use crate::net::Reply;
+use crate::local_member::LocalMember;
+use crate::net::Responder;
 use crate::net::grpc::{PREFIX_BYTES, put_prefix};
 use crate::task::spawn_local;
 
@@ -28,15 +28,20 @@ const COUNT: u8 = 0x20;
 
 /// Answers a range request if the caller has permission. The request must be checked, and the
 /// applied state current enough for it.
-pub(super) fn answer(member: &Arc<Member>, request: RangeRequest, caller: Caller, reply: Reply) {
+pub(super) fn answer(
+    member: &Arc<LocalMember>,
+    request: RangeRequest,
+    caller: Caller,
+    responder: Responder,
+) {
     let permitted = caller.permit(&member.reader, |auth, caller| {
         auth.permit_read(caller, &request.key, &request.range_end)
     });
     if let Err(refusal) = permitted {
-        return reply.refuse(&refusal.into());
+        return responder.refuse(&refusal.into());
     }
     if !is_large(member, &request) {
-        return respond(encode(member, &request, &caller), reply);
+        return respond(encode(member, &request, &caller), responder);
     }
     let reading = tokio::task::spawn_blocking({
         let member = member.clone();
@@ -44,7 +49,7 @@ pub(super) fn answer(member: &Arc<Member>, request: RangeRequest, caller: Caller
     });
     spawn_local(async move {
         // The runtime drops blocking tasks only when the member stops.
-        respond(reading.await.unwrap_or(Err(Refusal::Stopped)), reply);
+        respond(reading.await.unwrap_or(Err(Refusal::Stopped)), responder);
     });
 }
 
@@ -59,14 +64,14 @@ pub(super) fn stream_message(header: Option<ResponseHeader>, answer: &RangeAnswe
     frame.freeze()
 }
 
-fn respond(encoded: Result<Bytes, Refusal>, reply: Reply) {
+fn respond(encoded: Result<Bytes, Refusal>, responder: Responder) {
     match encoded {
-        Ok(frame) => reply.answer(frame),
-        Err(refusal) => reply.refuse(&refusal.into()),
+        Ok(frame) => responder.answer(frame),
+        Err(refusal) => responder.refuse(&refusal.into()),
     }
 }
 
-fn encode(member: &Member, request: &RangeRequest, caller: &Caller) -> Result<Bytes, Refusal> {
+fn encode(member: &LocalMember, request: &RangeRequest, caller: &Caller) -> Result<Bytes, Refusal> {
     let answer = range::range(member.reader.store(), request)?;
     caller.still_permitted(&member.reader)?;
     let header = member.headers.at(answer.current);
@@ -79,7 +84,7 @@ fn encode(member: &Member, request: &RangeRequest, caller: &Caller) -> Result<By
 
 /// Whether the answer may have too many rows for the shard's thread. Only ranges without a small
 /// limit are counted, and counting is cheap.
-fn is_large(member: &Member, request: &RangeRequest) -> bool {
+fn is_large(member: &LocalMember, request: &RangeRequest) -> bool {
     let sorted = request.sort_target() != SortTarget::Key;
     let page = (1..=INLINE_ROWS as i64).contains(&request.limit) && !sorted;
     if request.range_end.is_empty() || request.count_only || page {

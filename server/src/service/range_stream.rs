@@ -13,7 +13,7 @@ use keystead_state::{RangeAnswer, Refusal, range};
 use super::kv::{read_barrier, read_range};
 use super::range_answer::stream_message;
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::task::spawn_local;
@@ -24,7 +24,7 @@ const INITIAL_ROWS: i64 = 10;
 const MAX_ROWS: i64 = 1000;
 
 /// Serves the call in its own task.
-pub(super) fn serve(member: &Arc<Member>, call: Call) {
+pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
     let Ok((metadata, mut incoming, mut outgoing)) = call.stream() else {
         return;
     };
@@ -38,7 +38,7 @@ pub(super) fn serve(member: &Arc<Member>, call: Call) {
 }
 
 async fn stream(
-    member: &Member,
+    member: &LocalMember,
     metadata: &Metadata,
     incoming: &mut Incoming,
     outgoing: &mut Outgoing,
@@ -112,7 +112,7 @@ impl Chunks {
     }
 
     /// Reads the next chunk and encodes its message.
-    fn next(&mut self, member: &Member) -> Result<Bytes, Refusal> {
+    fn next(&mut self, member: &LocalMember) -> Result<Bytes, Refusal> {
         self.rest.limit = self
             .remaining
             .map_or(self.rows, |remaining| remaining.min(self.rows));

@@ -12,8 +12,8 @@ use super::decode_in_stream;
 use super::maintenance::{STORAGE_VERSION, failed};
 use super::waiting_call::WaitingCall;
 use crate::error::GrpcStatus;
+use crate::local_member::LocalMember;
 use crate::low_priority::spawn_low_priority;
-use crate::member::Member;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
 use crate::snapshot::{self, Snapshot};
@@ -23,19 +23,19 @@ use crate::task::spawn_local;
 const QUEUED_MESSAGES: usize = 32;
 
 /// Serves the call in its own task.
-pub(super) fn serve(member: &Arc<Member>, call: Call) {
+pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
     let member = member.clone();
-    call.server_stream(move |message, metadata, reply| {
+    call.server_stream(move |message, metadata, responder| {
         if let Err(status) = decode_in_stream::<SnapshotRequest>(&message) {
-            return reply.refuse(&status);
+            return responder.refuse(&status);
         }
         spawn_local(async move {
-            let mut waiting = WaitingCall::new(reply, metadata.timeout);
+            let mut waiting = WaitingCall::new(responder, metadata.timeout);
             let snapshot = match waiting.wait(build(&member, &metadata)).await {
                 Ok(snapshot) => snapshot,
-                Err(status) => return waiting.reply.refuse(&status),
+                Err(status) => return waiting.responder.refuse(&status),
             };
-            let Ok(mut outgoing) = waiting.reply.open() else {
+            let Ok(mut outgoing) = waiting.responder.open() else {
                 return;
             };
             match send(&member, snapshot, &mut outgoing).await {
@@ -46,7 +46,7 @@ pub(super) fn serve(member: &Arc<Member>, call: Call) {
     });
 }
 
-async fn build(member: &Member, metadata: &Metadata) -> Result<Snapshot, GrpcStatus> {
+async fn build(member: &LocalMember, metadata: &Metadata) -> Result<Snapshot, GrpcStatus> {
     member.require_root(metadata).await?;
     member.consensus.flush().await.map_err(failed)?;
     let store = member.reader.store().clone();
@@ -59,7 +59,7 @@ async fn build(member: &Member, metadata: &Metadata) -> Result<Snapshot, GrpcSta
 }
 
 async fn send(
-    member: &Member,
+    member: &LocalMember,
     snapshot: Snapshot,
     outgoing: &mut Outgoing,
 ) -> Result<(), GrpcStatus> {

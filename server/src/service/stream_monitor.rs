@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 use crate::error::GrpcStatus;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 use crate::task::spawn_local;
 
@@ -25,7 +25,7 @@ pub(super) struct StreamMonitor {
 
 impl StreamMonitor {
     /// Starts the monitoring task. It runs as long as the shard's runtime.
-    pub(super) fn start(member: Arc<Member>) -> Rc<Self> {
+    pub(super) fn start(member: Arc<LocalMember>) -> Rc<Self> {
         let stream_monitor = Rc::new(Self {
             stopping: member.stopping.clone(),
             leaderless: watch::Sender::new(()),
@@ -45,7 +45,7 @@ impl StreamMonitor {
         refusal.into()
     }
 
-    async fn monitor(self: Rc<Self>, member: Arc<Member>) {
+    async fn monitor(self: Rc<Self>, member: Arc<LocalMember>) {
         let mut elections = tokio::time::interval(member.config.election_timeout);
         elections.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut missed = 0;

@@ -20,14 +20,14 @@ use tempfile::TempDir;
 
 use crate::config::{ListenAddress, Storage};
 use crate::testing::Client;
-use crate::{Config, Node, StartError};
+use crate::{Config, RunningMember, StartError};
 
 const MEMBER: u64 = 0x8e9e_05c5_2164_694d;
 const CLUSTER: u64 = 0xcdf8_1819_4e3a_8c32;
 
 /// A running member with its own data directory.
 struct Running {
-    node: Option<Node>,
+    member: Option<RunningMember>,
     dir: TempDir,
 }
 
@@ -41,14 +41,14 @@ impl Running {
         let mut config = config(&dir);
         change(&mut config);
         Self {
-            node: Some(start(config).expect("the member starts")),
+            member: Some(start(config).expect("the member starts")),
             dir,
         }
     }
 
     fn address(&self) -> SocketAddr {
-        let node = self.node.as_ref().expect("the member runs");
-        let ListenAddress::Tcp(address) = node.client_addresses()[0] else {
+        let member = self.member.as_ref().expect("the member runs");
+        let ListenAddress::Tcp(address) = member.client_addresses()[0] else {
             panic!("the member listens on a port")
         };
         address
@@ -60,12 +60,12 @@ impl Running {
 
     fn restart(&mut self) {
         self.stop();
-        self.node = Some(start(config(&self.dir)).expect("the member starts again"));
+        self.member = Some(start(config(&self.dir)).expect("the member starts again"));
     }
 
     fn stop(&mut self) {
-        if let Some(node) = self.node.take() {
-            std::thread::spawn(|| node.shutdown())
+        if let Some(member) = self.member.take() {
+            std::thread::spawn(|| member.shutdown())
                 .join()
                 .expect("the member stops without a panic");
         }
@@ -79,8 +79,8 @@ impl Drop for Running {
 }
 
 /// Starts a member on another thread, because starting blocks and these tests run on a runtime.
-fn start(config: Config) -> Result<Node, StartError> {
-    std::thread::spawn(|| Node::start(config, tokio::sync::watch::channel(false).1))
+fn start(config: Config) -> Result<RunningMember, StartError> {
+    std::thread::spawn(|| RunningMember::start(config, tokio::sync::watch::channel(false).1))
         .join()
         .expect("the member starts without a panic")
 }

@@ -38,12 +38,12 @@ pub(super) fn serve<Service, Request, Response, Method>(
 }
 
 fn serve_encoded(call: Call, method: EncodedMethod) {
-    call.unary(move |message, metadata, reply| {
+    call.unary(move |message, metadata, responder| {
         spawn_local(async move {
-            let mut waiting = WaitingCall::new(reply, metadata.timeout);
+            let mut waiting = WaitingCall::new(responder, metadata.timeout);
             match waiting.wait(method(metadata, message)).await {
-                Ok(response) => waiting.reply.answer(response),
-                Err(status) => waiting.reply.refuse(&status),
+                Ok(response) => waiting.responder.answer(response),
+                Err(status) => waiting.responder.refuse(&status),
             }
         });
     });

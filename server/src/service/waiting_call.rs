@@ -10,19 +10,19 @@ use super::decode;
 use super::lock_queue::without_code;
 use crate::error::GrpcStatus;
 use crate::net::grpc::{Metadata, framed};
-use crate::net::{Call, Reply};
+use crate::net::{Call, Responder};
 use crate::task::spawn_local;
 
 /// A unary call whose client waits for the answer.
 pub(super) struct WaitingCall {
-    pub(super) reply: Reply,
+    pub(super) responder: Responder,
     deadline: Option<tokio::time::Instant>,
 }
 
 impl WaitingCall {
-    pub(super) fn new(reply: Reply, timeout: Option<Duration>) -> Self {
+    pub(super) fn new(responder: Responder, timeout: Option<Duration>) -> Self {
         Self {
-            reply,
+            responder,
             deadline: timeout.map(|timeout| tokio::time::Instant::now() + timeout),
         }
     }
@@ -47,7 +47,7 @@ impl WaitingCall {
         // use.
         tokio::select! {
             biased;
-            _ = poll_fn(|cx| self.reply.poll_closed(cx)) => Err(GrpcStatus::cancelled()),
+            _ = poll_fn(|cx| self.responder.poll_closed(cx)) => Err(GrpcStatus::cancelled()),
             result = work => result,
             () = passed => Err(GrpcStatus::deadline_exceeded()),
         }
@@ -62,9 +62,9 @@ where
     Work:
         AsyncFnOnce(Request, Metadata, &mut WaitingCall) -> Result<Response, GrpcStatus> + 'static,
 {
-    call.unary(move |message, metadata, reply| {
+    call.unary(move |message, metadata, responder| {
         spawn_local(async move {
-            let mut waiting = WaitingCall::new(reply, metadata.timeout);
+            let mut waiting = WaitingCall::new(responder, metadata.timeout);
             let answered = match decode(&message) {
                 Ok(request) => work(request, metadata, &mut waiting)
                     .await
@@ -72,8 +72,8 @@ where
                 Err(status) => Err(status),
             };
             match answered {
-                Ok(response) => waiting.reply.answer(framed(&response)),
-                Err(status) => waiting.reply.refuse(&status),
+                Ok(response) => waiting.responder.answer(framed(&response)),
+                Err(status) => waiting.responder.refuse(&status),
             }
         });
     });

@@ -21,7 +21,7 @@ use super::decode_in_stream;
 use super::stream_monitor::StreamMonitor;
 use crate::error::{Code, GrpcStatus};
 use crate::header::Headers;
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::task::spawn_local;
@@ -33,14 +33,14 @@ const YIELD_BYTES: usize = 64 << 10;
 /// The Watch service of one shard.
 #[derive(Clone)]
 pub(super) struct Watch {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     hub: Rc<Hub<Store>>,
     stream_monitor: Rc<StreamMonitor>,
 }
 
 impl Watch {
     pub(super) fn new(
-        member: Arc<Member>,
+        member: Arc<LocalMember>,
         hub: Rc<Hub<Store>>,
         stream_monitor: Rc<StreamMonitor>,
     ) -> Self {
@@ -79,7 +79,7 @@ impl Watch {
 
 /// One call of Watch.
 struct Session {
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     /// Contains the token, which is checked for each new watcher.
     metadata: Metadata,
     stream: Stream<Store>,

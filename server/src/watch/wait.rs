@@ -99,7 +99,7 @@ impl Drop for CancelOnDrop<'_> {
     }
 }
 
-type Reply = oneshot::Sender<Result<Change, ReadError>>;
+type ChangeSender = oneshot::Sender<Result<Change, ReadError>>;
 
 /// A request from a [`Changes`] to its hub.
 pub(super) enum WaitRequest {
@@ -107,7 +107,7 @@ pub(super) enum WaitRequest {
         ticket: u64,
         range: KeyRange,
         from: i64,
-        reply: Reply,
+        reply: ChangeSender,
     },
     Cancel {
         ticket: u64,
@@ -131,7 +131,7 @@ struct Wait {
     cursor: i64,
     behind: bool,
     rows: Vec<Row>,
-    reply: Reply,
+    reply: ChangeSender,
 }
 
 impl Waits {

@@ -22,8 +22,8 @@ use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
 use tokio::sync::Mutex;
 
 use crate::config::Config;
+use crate::member_info::{MemberInfo, published_members};
 use crate::member_state::position_after;
-use crate::node::{Node, published_members};
 use crate::peers::Peers;
 use crate::raft_handle::Raft;
 use crate::type_config::{Membership, Payload, StoredMembership, TypeConfig};
@@ -154,7 +154,7 @@ impl Members {
                     .append_membership(membership, Payload::Blank, unchanged);
                 append.await
             }
-            After::Node(id, node) => {
+            After::Updated(id, node) => {
                 let nodes = ChangeMembers::SetNodes(BTreeMap::from([(id, node)]));
                 self.raft.change_membership_if(nodes, true, unchanged).await
             }
@@ -201,16 +201,16 @@ fn is_on_quorum(metrics: &RaftMetrics<TypeConfig>, before: &StoredMembership) ->
 enum After {
     Members(Membership),
     /// The same members, with new peer URLs for one of them.
-    Node(u64, Node),
+    Updated(u64, MemberInfo),
 }
 
 fn after(change: &MemberChange, before: &Membership) -> Result<After, Refusal> {
     let mut voters: BTreeSet<u64> = before.voter_ids().collect();
     let nodes = before.nodes().map(|(id, node)| (*id, node.clone()));
-    let mut nodes: BTreeMap<u64, Node> = nodes.collect();
+    let mut nodes: BTreeMap<u64, MemberInfo> = nodes.collect();
     match change {
         MemberChange::Add(member) => {
-            nodes.insert(member.id, Node::of(member));
+            nodes.insert(member.id, MemberInfo::of(member));
             if !member.is_learner {
                 voters.insert(member.id);
             }
@@ -225,7 +225,7 @@ fn after(change: &MemberChange, before: &Membership) -> Result<After, Refusal> {
         MemberChange::Update { id, peer_urls } => {
             let mut node = nodes.remove(id).unwrap_or_default();
             node.peer_urls.clone_from(peer_urls);
-            return Ok(After::Node(*id, node));
+            return Ok(After::Updated(*id, node));
         }
     }
     // Without the strict check, a request may remove the last voter.

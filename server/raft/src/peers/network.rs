@@ -24,7 +24,7 @@ use super::translate::{self, InvalidMessage};
 use super::window::Window;
 use super::{PeerConnections, Peers, snapshot_send};
 use crate::encoding;
-use crate::node::Node;
+use crate::member_info::MemberInfo;
 use crate::snapshot::{Snapshot, SnapshotData};
 use crate::task::boxed;
 use crate::type_config::{LogId, TypeConfig, Vote};
@@ -43,14 +43,14 @@ pub(crate) struct Peer {
 impl RaftNetworkFactory<TypeConfig> for Peers {
     type Network = Peer;
 
-    async fn new_client(&mut self, target: u64, node: &Node) -> Peer {
+    async fn new_client(&mut self, target: u64, node: &MemberInfo) -> Peer {
         Peer {
             pipelined: true,
             ..self.new_heartbeat_client(target, node).await
         }
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, _: &Node) -> Peer {
+    async fn new_heartbeat_client(&mut self, target: u64, _: &MemberInfo) -> Peer {
         Peer {
             connections: self.connections(target),
             peers: self.clone(),

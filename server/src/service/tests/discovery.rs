@@ -12,7 +12,7 @@ use keystead_proto::etcdserverpb::{MemberListRequest, MemberListResponse};
 use super::{config, start};
 use crate::config::{Discovery, ListenAddress, SrvRecords};
 use crate::testing::Client;
-use crate::{Config, Node, StartError};
+use crate::{Config, RunningMember, StartError};
 
 const TYPE_SRV: u16 = 33;
 const HEAD_BYTES: usize = 12;
@@ -139,11 +139,11 @@ async fn three_members_form_a_cluster_from_dns_and_restart_without_it() {
             thread::spawn(|| start(config))
         })
         .collect();
-    let mut nodes: Vec<Node> = started
+    let mut members: Vec<RunningMember> = started
         .into_iter()
         .map(|it| it.join().expect("no panic").expect("it starts"))
         .collect();
-    let ListenAddress::Tcp(address) = nodes[1].client_addresses()[0] else {
+    let ListenAddress::Tcp(address) = members[1].client_addresses()[0] else {
         panic!("the member listens on a port")
     };
     let client = Client::connect(address).await;
@@ -166,16 +166,16 @@ async fn three_members_form_a_cluster_from_dns_and_restart_without_it() {
     });
     assert_eq!(listed, expected);
     // The data directory stores the members, so a restart needs no DNS.
-    let last = nodes.pop().expect("there are three");
+    let last = members.pop().expect("there are three");
     stop(last);
     let again = config_with_dns(&dirs[2], "m2", addresses[2], &dns);
     drop(dns);
-    nodes.push(start(again).expect("the member starts without DNS"));
-    nodes.into_iter().for_each(stop);
+    members.push(start(again).expect("the member starts without DNS"));
+    members.into_iter().for_each(stop);
 }
 
-fn stop(node: Node) {
-    thread::spawn(|| node.shutdown())
+fn stop(member: RunningMember) {
+    thread::spawn(|| member.shutdown())
         .join()
         .expect("the member stops without a panic");
 }

@@ -55,8 +55,8 @@ async fn the_initial_cluster_flags_matter_only_for_a_new_directory() {
         StartError::Bootstrap(BootstrapError::NoAnswer)
     ));
     for config in [config(&dir), joining()] {
-        let node = start(config).expect("the member creates a cluster, then restarts in it");
-        std::thread::spawn(|| node.shutdown())
+        let member = start(config).expect("the member creates a cluster, then restarts in it");
+        std::thread::spawn(|| member.shutdown())
             .join()
             .expect("the member stops without a panic");
     }

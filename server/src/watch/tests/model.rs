@@ -190,13 +190,13 @@ impl Headers for PlainHeaders {
 }
 
 /// A hub whose history is a model, with the publisher of its queue.
-pub(super) struct Member {
+pub(super) struct Fixture {
     pub(super) model: Model,
     pub(super) publisher: Publisher,
     pub(super) hub: Rc<Hub<Model>>,
 }
 
-impl Member {
+impl Fixture {
     pub(super) fn new(limits: Limits) -> Self {
         let model = Model::new();
         let (publisher, queues) = Publisher::new(1);
@@ -206,7 +206,7 @@ impl Member {
             queues[0].clone(),
             limits,
         );
-        Member {
+        Fixture {
             model,
             publisher,
             hub,

@@ -7,7 +7,7 @@ use keystead_proto::etcdserverpb::WatchResponse;
 use proptest::prelude::*;
 
 use super::checker::{Spec, check};
-use super::model::{Change, Member, Model, create, drain, now, poll};
+use super::model::{Change, Fixture, Model, create, drain, now, poll};
 use crate::watch::{History, Limits, Stream};
 
 #[derive(Clone, Debug)]
@@ -95,7 +95,7 @@ struct Client {
 }
 
 struct Program {
-    member: Member,
+    member: Fixture,
     written: Vec<Vec<Row>>,
     clients: Vec<Client>,
     closed: Vec<(Vec<Spec>, Vec<WatchResponse>)>,
@@ -104,7 +104,7 @@ struct Program {
 impl Program {
     fn new(limits: Limits) -> Self {
         Program {
-            member: Member::new(limits),
+            member: Fixture::new(limits),
             written: Vec::new(),
             clients: Vec::new(),
             closed: Vec::new(),

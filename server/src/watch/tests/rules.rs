@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::WatchResponse;
 
-use super::model::{Member, Woken, create, drain, now, poll, put};
+use super::model::{Fixture, Woken, create, drain, now, poll, put};
 use crate::watch::hub::Counts;
 use crate::watch::{Create, History, KeyRange, Limits, WaitError};
 
-fn member() -> Member {
-    Member::new(Limits::new(1 << 20))
+fn member() -> Fixture {
+    Fixture::new(Limits::new(1 << 20))
 }
 
 fn revision(message: &WatchResponse) -> i64 {
@@ -323,7 +323,7 @@ fn a_filtered_batch_sends_nothing() {
 
 #[test]
 fn only_watchers_that_accept_fragments_get_large_revisions_in_parts() {
-    let member = Member::new(Limits {
+    let member = Fixture::new(Limits {
         fragment_bytes: 100,
         ..Limits::new(0)
     });
@@ -385,7 +385,7 @@ fn a_stream_that_is_never_read_queues_a_bounded_amount_and_loses_nothing() {
 
 #[test]
 fn compaction_cancels_a_watcher_that_it_overtakes() {
-    let member = Member::new(Limits {
+    let member = Fixture::new(Limits {
         send_buffer_floor_bytes: 1,
         send_buffer_bytes: 1,
         ..Limits::new(0)
@@ -409,7 +409,7 @@ fn compaction_cancels_a_watcher_that_it_overtakes() {
 
 #[test]
 fn ten_thousand_watchers_that_are_behind_share_their_reads_of_history() {
-    let member = Member::new(Limits {
+    let member = Fixture::new(Limits {
         send_buffer_bytes: 4096,
         ..Limits::new(0)
     });
@@ -457,7 +457,7 @@ fn dropped_streams_leave_nothing_in_the_hub() {
 
 #[test]
 fn a_watcher_far_behind_does_not_delay_one_that_is_nearly_current() {
-    let member = Member::new(Limits {
+    let member = Fixture::new(Limits {
         send_buffer_floor_bytes: 1,
         send_buffer_bytes: 1,
         ..Limits::new(0)

@@ -28,7 +28,7 @@ use crate::net::grpc::Metadata;
 const ENVELOPE_BYTES: usize = 18;
 
 /// The parts that all services share.
-pub struct Member {
+pub struct LocalMember {
     /// The configuration of this run.
     pub config: Config,
     /// Fills the response headers.
@@ -51,7 +51,7 @@ pub struct Member {
     pub stopping: watch::Receiver<bool>,
 }
 
-impl Member {
+impl LocalMember {
     /// Refuses a call that requires a leader while this member knows none.
     ///
     /// # Errors

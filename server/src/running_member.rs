@@ -1,5 +1,5 @@
 //! Starts and stops a member: opens its data, starts consensus and then the network, and stops them
-//! in reverse order. The command line, the Python package and tests use [`Node`]. This is the only
+//! in reverse order. The command line, the Python package and tests use [`RunningMember`]. This is the only
 //! file that knows all parts of the server.
 
 use std::io;
@@ -24,7 +24,7 @@ use crate::auth::{Passwords, PeerPort, Tokens};
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::header::Headers;
 use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations};
-use crate::member::Member;
+use crate::local_member::LocalMember;
 use crate::member_changes::{self, QueuedChange};
 use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
@@ -41,8 +41,8 @@ const SWEEP: Duration = Duration::from_secs(1);
 /// The protocols that clients can choose over TLS, the preferred one first.
 const CLIENT_PROTOCOLS: [&str; 2] = ["h2", "http/1.1"];
 
-/// A running member. Call [`Node::shutdown`] to stop it. Dropping it is like killing the member.
-pub struct Node {
+/// A running member. Call [`RunningMember::shutdown`] to stop it. Dropping it is like killing the member.
+pub struct RunningMember {
     consensus: Consensus,
     runtime: Runtime,
     shards: Shards,
@@ -109,7 +109,7 @@ impl From<BootstrapError> for StartError {
     }
 }
 
-impl Node {
+impl RunningMember {
     /// Starts a member and returns when it serves clients, unless `interrupted` becomes true first.
     /// Blocks while the member reads its log. In a new cluster, it also blocks until a majority of
     /// the members runs, because clients are served only once the cluster knows the member's name
@@ -180,7 +180,7 @@ impl Node {
         let metrics = Metrics::new(hub_queues.len(), config.extensive_metrics, lessor.clone());
         let export = config.traces.as_ref().map(Export::start).transpose()?;
         let (stop, stopping) = watch::channel(false);
-        let member = Arc::new(Member {
+        let member = Arc::new(LocalMember {
             passwords: Passwords::new(config.bcrypt_cost),
             metrics,
             traces: export.as_ref().map(Export::traces),
@@ -297,7 +297,7 @@ fn raft_config(config: &Config, bootstrap: Bootstrap, tls: Option<PeerTls>) -> r
 
 /// Starts the thread for the member's own tasks, such as expiring leases and corruption checks.
 fn start_background(
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     lessor: Arc<Lessor>,
     queued_changes: mpsc::Receiver<QueuedChange>,
 ) -> io::Result<JoinHandle<()>> {
@@ -332,7 +332,7 @@ async fn sweep(tokens: Arc<Tokens>) {
 }
 
 fn start_shards(
-    member: Arc<Member>,
+    member: Arc<LocalMember>,
     lessor: Arc<Lessor>,
     hub_queues: Vec<Arc<HubQueue>>,
     ports: Vec<(Bound, Traffic)>,

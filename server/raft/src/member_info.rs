@@ -7,18 +7,18 @@ use keystead_proto::etcdserverpb::Member;
 use keystead_state::Reader;
 
 /// The voters and learners of a cluster.
-pub(crate) type Membership = openraft::Membership<u64, Node>;
+pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;
 
 /// The facts about a member that its membership entry stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Node {
+pub(crate) struct MemberInfo {
     /// The name that was given when the member was added, or empty. The member publishes its own name later.
     pub(crate) name: String,
     /// The URLs at which other members reach it.
     pub(crate) peer_urls: Vec<String>,
 }
 
-impl Node {
+impl MemberInfo {
     /// Takes the facts from etcd's member record.
     pub(crate) fn of(member: &Member) -> Self {
         Self {
