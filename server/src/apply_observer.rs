@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::AlarmType;
-use keystead_raft::{Observer, ResponseFuture, wal::EntryId};
+use keystead_raft::{Observer, ResponseFuture};
 use keystead_state::{AlarmChange, Applied, AuthChange, Reader};
+use keystead_storage::wal::EntryId;
 use tokio::sync::watch;
 
 use crate::auth::{PeerPort, Tokens};

@@ -42,8 +42,8 @@ pub mod watch;
 
 pub use config::{Config, REPORTED_VERSION};
 pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError, SelfSigned};
-/// Makes any panic end the process. See [`keystead_raft::abort_on_panic`].
-pub use keystead_raft::abort_on_panic;
+/// Makes any panic end the process. See [`keystead_storage::halt::abort_on_panic`].
+pub use keystead_storage::halt::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
 pub use running_member::{Removal, RunningMember, StartError};

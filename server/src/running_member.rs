@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use keystead_bootstrap::{Bootstrap, BootstrapError, DiscoveryError, identify};
-use keystead_raft::{self as raft, Consensus, DataDir, PeerTls};
+use keystead_raft::{self as raft, Consensus, PeerTls};
 use keystead_state::{Limits, Refusal};
+use keystead_storage::data_dir::{DataDir, DataDirError};
 use keystead_tls::{Acceptor, Connector, Handshakes};
 use keystead_traces::Export;
 use tokio::runtime::{Builder, Runtime};
@@ -76,7 +77,7 @@ pub enum StartError {
     Consensus(#[from] raft::StartError),
     /// The data directory cannot be used.
     #[error(transparent)]
-    DataDir(#[from] raft::DataDirError),
+    DataDir(#[from] DataDirError),
     /// The directory is new, and the member's cluster could not be determined.
     #[error(transparent)]
     Bootstrap(BootstrapError),

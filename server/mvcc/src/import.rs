@@ -13,7 +13,7 @@ use std::sync::Arc;
 use crate::counters::AtomicCounters;
 use crate::durable_state::DurableState;
 use crate::env::{EnvNumber, Environment, sync_dir};
-use crate::flush::{FlushError, Flusher};
+use crate::flush::{FlushError, Flushed, Flusher};
 use crate::open::{assemble, build_index};
 use crate::store_dir;
 use crate::{Cut, Options, Revision, Row, StorageError, Store, TableEntry};
@@ -46,11 +46,11 @@ impl Flusher {
     }
 
     /// Replaces this store by an imported one: rows, tables and revisions. Entries that were not flushed are dropped.
-    /// The writer must not be used until it has [reloaded](crate::Writer::reload).
+    /// The writer must not be used until it has [reloaded](crate::Writer::reload). Returns where the new store ends.
     ///
     /// # Errors
     /// [`FlushError::Full`] and [`FlushError::Storage`]. The old store is still in use if `CURRENT` still names it.
-    pub fn install(&mut self, imported: Imported) -> Result<(), FlushError> {
+    pub fn install(&mut self, imported: Imported) -> Result<Flushed, FlushError> {
         let Imported {
             env,
             durable,
@@ -70,10 +70,15 @@ impl Flusher {
         AtomicCounters::add(&self.shared.counters.damaged_reads, old.env.damaged_reads());
         old.env.retire();
         self.retired.push(old.env.clone());
+        let installed = Flushed {
+            position: durable.position,
+            applied: durable.applied.clone(),
+            ..Flushed::default()
+        };
         self.set_durable(durable);
         self.checkpoints.add_rows(env.snapshot()?.rows()?);
         self.update_sizes(&env)?;
-        Ok(())
+        Ok(installed)
     }
 }
 

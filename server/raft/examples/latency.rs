@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::PutRequest;
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_raft::{Config, Consensus, Identity, Observer, ReplySink, ResponseFuture, wal};
+use keystead_raft::{Config, Consensus, Identity, Observer, ReplySink, ResponseFuture};
 use keystead_state::{Applied, Limits, Outcome, Reader};
+use keystead_storage::wal;
 use prost::Message;
 
 struct NoObserver;

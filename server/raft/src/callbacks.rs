@@ -6,8 +6,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use keystead_state::{Applied, Outcome, Reader};
-
-use crate::wal::EntryId;
+use keystead_storage::wal::EntryId;
 
 /// Receives the results of proposals.
 pub trait ReplySink: Send + Sync {

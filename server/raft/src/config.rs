@@ -1,20 +1,24 @@
 //! The configuration of a member. The server's configuration checks the values; this crate trusts them.
 
+use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_mvcc as mvcc;
 use keystead_proto::etcdserverpb::Member;
 use keystead_state::Limits;
+use keystead_storage::data_dir::Identity;
+use keystead_storage::flusher;
+use keystead_tls::{Connector, Handshakes};
 
-use crate::data_dir::Identity;
-use crate::peers::encryption::PeerTls;
-use crate::proposal_queue::ENTRY_BYTES;
+/// Payload bytes in one log entry. A single larger request gets an entry of its own.
+pub(crate) const ENTRY_BYTES: usize = 1 << 20;
 
 /// The configuration of one member.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The directory for everything that the member stores; see [`crate::DataDir`].
+    /// The directory for everything that the member stores.
     pub data_dir: PathBuf,
     /// The directory of the log, if it is not in the data directory.
     pub wal_dir: Option<PathBuf>,
@@ -101,6 +105,19 @@ impl Config {
         }
     }
 
+    pub(crate) fn flusher_options(&self) -> flusher::Options {
+        flusher::Options {
+            interval: self.flush_interval,
+            // A flush must start before writes have to wait for one.
+            flush_bytes: self.flush_bytes.min(self.unflushed_limit_bytes / 2),
+            reserve_bytes: self.flush_reserve_bytes(),
+            checkpoint_interval: self.checkpoint_interval,
+            compaction_pause: self.compaction_pause,
+            wal_retained_bytes: self.wal_retained_bytes,
+            wal_segment_bytes: self.wal_segment_bytes,
+        }
+    }
+
     /// The space that the store may need to flush everything that may wait.
     pub(crate) fn flush_reserve_bytes(&self) -> u64 {
         flush_space(self.unflushed_limit_bytes)
@@ -132,4 +149,19 @@ impl Config {
 /// be being applied. The factor 2 is for rows just above half a page, which take a whole page.
 fn flush_space(waiting_bytes: u64) -> u64 {
     2 * (waiting_bytes + 2 * ENTRY_BYTES as u64)
+}
+
+/// The certificates of this member for connections with other members.
+#[derive(Clone)]
+pub struct PeerTls {
+    /// For connections that this member opens.
+    pub connector: Arc<Connector>,
+    /// For connections that other members open.
+    pub handshakes: Arc<Handshakes>,
+}
+
+impl fmt::Debug for PeerTls {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("PeerTls").finish_non_exhaustive()
+    }
 }

@@ -1,14 +1,17 @@
-//! Consensus: openraft behind a small interface, the write-ahead log, and the state machine that applies committed entries.
+//! Consensus: openraft behind a small interface. The server only uses [`Consensus`], and no other crate names openraft.
 //!
-//! ```text
-//!  any thread        core thread (one runtime)                  other threads
-//!  propose ─► ProposalQueue ─► Proposer ─► RaftCore ─► LogStorage ─────► wal: write, sync
-//!                                     ▲                            │ durable
-//!                                     └────────────────────────────┘
-//!  ReplySink ◄─ Replies ◄─ Machine ◄──┘ committed ──► State ──────► flusher: store, purge
-//! ```
+//! A write passes through these modules in turn:
 //!
-//! The server only uses [`Consensus`]. No other crate names openraft.
+//! | module | what happens |
+//! |---|---|
+//! | `proposing` | The record waits in a queue, and enters a log entry with all others that wait. |
+//! | `log_storage` | The entry is written to the log and synced. |
+//! | `peers`, `serving` | The leader sends the entry, and the other members receive it. |
+//! | `applying` | The committed entry changes the state, and the client is answered. |
+//! | `flushing` | Later, the store gets the change and the log is purged. |
+//!
+//! `reading`, `leading`, `membership` and `checks` work beside this path, and `starting` puts everything together. Imports run
+//! one way: `types < log_storage < applying < peers < leading, checks < proposing, reading < serving < starting`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -23,70 +26,41 @@ macro_rules! failpoint {
     };
 }
 
-mod agreement;
-mod ballast;
-mod blocking;
+mod applying;
 mod callbacks;
+mod checks;
 mod config;
 mod consensus;
-mod core;
-mod data_dir;
-mod encoding;
-mod flusher;
-mod force_new_cluster;
-mod forwarded_writes;
-mod halt;
-mod hashing;
-mod heartbeats;
-mod initial_check;
-mod install_marker;
-mod leader_placement;
-mod leadership;
-mod leadership_transfer;
+mod flushing;
+mod leading;
 mod log_storage;
-mod machine;
-mod member_info;
 mod member_state;
 mod membership;
 pub mod metrics;
-mod open;
-mod peer_urls;
 mod peers;
-mod priority;
-mod proposal_queue;
-mod proposer;
-mod purge;
-mod quorum_check;
+mod proposing;
 mod raft_handle;
-mod reads;
-mod replies;
-mod restored_dir;
-mod retention;
-mod runtime;
+mod reading;
+mod serving;
 #[cfg(feature = "simulation")]
 pub mod simulation;
-mod snapshot;
-mod space;
+mod starting;
 mod status;
-mod step_down;
-mod suspend;
 mod task;
 #[cfg(test)]
 mod tests;
-mod type_config;
-mod urgency;
-pub mod wal;
+mod types;
 
 pub use callbacks::{Observer, ReplySink, ResponseFuture};
-pub use config::Config;
+pub use checks::peer_hashes::{HashAnswer, HashError, PeerHash};
+pub use config::{Config, PeerTls};
 pub use consensus::Consensus;
-pub use data_dir::{DataDir, DataDirError, Identity};
-pub use halt::abort_on_panic;
 pub use keystead_state::{Format, NewerFormat};
+pub use keystead_storage::data_dir::Identity;
 pub use membership::MemberChange;
-pub use open::StartError;
-pub use peers::{HashAnswer, HashError, PeerHash, PeerListener, PeerTls, Roster, ask_for_members};
-pub use priority::lower_priority;
-pub use restored_dir::{RestoredDir, first_applied_state};
+pub use peers::{Roster, ask_for_members};
+pub use proposing::urgency::Urgency;
+pub use serving::PeerListener;
+pub use starting::open::StartError;
+pub use starting::restored::first_applied_state;
 pub use status::{Counters, QueueDepth, Status, Unit};
-pub use urgency::Urgency;

@@ -9,15 +9,16 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
+use keystead_storage::blocking::run_blocking;
+use keystead_storage::data_dir::InstallMarker;
+use keystead_storage::wal::{self, EntryId, Recovered, Wal};
+use keystead_storage::{Position, position_after};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 
-use crate::blocking::run_blocking;
-use crate::encoding;
-use crate::install_marker::InstallMarker;
-use crate::member_state::{MemberState, Position, position_after};
-use crate::type_config::{Entry, LogId, Payload, TypeConfig, Vote};
-use crate::wal::{self, EntryId, Recovered, Wal};
+use crate::member_state::MemberState;
+use crate::types::encoding;
+use crate::types::type_config::{Entry, LogId, Payload, TypeConfig, Vote};
 
 /// Payload bytes in one message to a follower, or in one step of applying. Bounds the memory for them.
 const READ_BYTES: usize = 4 << 20;

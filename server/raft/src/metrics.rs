@@ -1,5 +1,5 @@
-//! A member's metrics: applying, flushing, compaction, and the traffic with other members. The core thread and the flusher
-//! write them, and a scrape reads them. The log has its own counters in `wal`.
+//! A member's metrics: applying, leading, and the traffic with other members. The core thread writes them, and a scrape
+//! reads them. The log and the flusher have their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use keystead_counters::{Counter, Distribution, Gauge, Histogram, SharedCounter, 
 use keystead_proto::etcdserverpb::{ResponseOp, TxnResponse, response_op};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Applied, Refusal, Reply};
+use keystead_storage::flusher;
 use parking_lot::Mutex;
 
 /// Record kinds with a histogram of their own, with room for later ones.
@@ -16,14 +17,6 @@ const KINDS: usize = 32;
 
 /// From 0.1 ms to 52 s.
 static APPLIES: [u64; 20] = doubling(100_000);
-/// From 1 ms to 8 s.
-static COMMITS: [u64; 14] = doubling(1_000_000);
-/// From 0.1 s to 7 minutes.
-static DEFRAGMENTATIONS: [u64; 13] = doubling(100_000_000);
-/// From 1 ms to 4 s.
-static COMPACTION_STEPS: [u64; 13] = doubling(1_000_000);
-/// From 0.1 s to 14 minutes.
-static COMPACTIONS: [u64; 14] = doubling(100_000_000);
 /// From 0.1 ms to 3 s.
 static ROUND_TRIPS: [u64; 16] = doubling(100_000);
 /// From 0.1 s to 51 s.
@@ -48,18 +41,8 @@ pub struct Metrics {
     pub failed_read_indexes: SharedCounter,
     /// 1 while another member's snapshot is being installed.
     pub installing: Gauge,
-    /// Flushes of the store.
-    pub commits: Histogram,
-    /// Defragmentations.
-    pub defragmentations: Histogram,
-    /// 1 while the store is being defragmented.
-    pub defragmenting: Gauge,
-    /// The steps of physical compactions.
-    pub compaction_steps: Histogram,
-    /// Physical compactions as a whole.
-    pub compactions: Histogram,
-    /// When the last physical compaction ended, in seconds of Unix time; 0 before the first.
-    pub compacted_at_secs: Gauge,
+    /// Flushes, compactions and defragmentations of the store.
+    pub flusher: Arc<flusher::Metrics>,
     /// Learners that this member, as the leader, promoted.
     pub promotions: SharedCounter,
     failed_promotions: Mutex<Vec<(Refusal, u64)>>,
@@ -127,12 +110,7 @@ impl Default for Metrics {
             slow_read_indexes: SharedCounter::default(),
             failed_read_indexes: SharedCounter::default(),
             installing: Gauge::default(),
-            commits: Histogram::new(&COMMITS),
-            defragmentations: Histogram::new(&DEFRAGMENTATIONS),
-            defragmenting: Gauge::default(),
-            compaction_steps: Histogram::new(&COMPACTION_STEPS),
-            compactions: Histogram::new(&COMPACTIONS),
-            compacted_at_secs: Gauge::default(),
+            flusher: Arc::default(),
             promotions: SharedCounter::default(),
             failed_promotions: Mutex::default(),
             peers: Mutex::default(),

@@ -3,8 +3,8 @@
 
 use openraft::async_runtime::WatchReceiver as _;
 
-use crate::machine::Machine;
-use crate::type_config::TypeConfig;
+use crate::applying::machine::Machine;
+use crate::types::type_config::TypeConfig;
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
 

@@ -5,11 +5,10 @@
 //! The store is the real one. It commits within one step of its loop, so a host that is stopped between two steps keeps what
 //! was committed.
 
-pub(crate) mod faulty_connection;
-
 use std::sync::{Arc, OnceLock};
 
 use keystead_state::Reader;
+use keystead_storage::wal::{self, EntryId, Files, Wal};
 use openraft::async_runtime::WatchReceiver as _;
 
 use crate::callbacks::Observer;
@@ -17,13 +16,12 @@ use crate::config::Config;
 use crate::consensus::Consensus;
 use crate::log_storage::LogReader;
 use crate::member_state::MemberState;
-use crate::open::StartError;
-use crate::peers::PeerListener;
-use crate::wal::{self, EntryId, Files, Wal};
+use crate::serving::PeerListener;
+use crate::starting::open::StartError;
 
-pub use crate::blocking::enter;
-pub use crate::halt::take_halts;
-pub use faulty_connection::{Endpoints, Fate, NetworkFaults, inject_faults};
+pub use crate::peers::faulty_connection::{Endpoints, Fate, NetworkFaults, inject_faults};
+pub use keystead_storage::blocking::enter;
+pub use keystead_storage::halt::take_halts;
 
 /// The simulated surroundings of a member.
 pub struct Environment {

@@ -1,6 +1,6 @@
 //! A member's status and counters, for the Status call and for metrics.
 
-use crate::wal;
+use keystead_storage::wal;
 
 /// The state of a member in its Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -54,7 +54,7 @@ fn contents(member: &LocalMember, families: &mut Families) {
         (
             "etcd_debugging_mvcc_db_compaction_last",
             "The unix time of the last db compaction. Resets to 0 on start.",
-            counted.compacted_at_secs.get() as f64,
+            counted.flusher.compacted_at_secs.get() as f64,
         ),
         (
             "etcd_debugging_mvcc_total_put_size_in_bytes",
@@ -64,7 +64,7 @@ fn contents(member: &LocalMember, families: &mut Families) {
         (
             "etcd_disk_defrag_inflight",
             "Whether or not defrag is active on the member. 1 means active, 0 means not.",
-            counted.defragmenting.get() as f64,
+            counted.flusher.defragmenting.get() as f64,
         ),
         (
             "etcd_disk_wal_write_bytes_total",
@@ -170,13 +170,13 @@ fn durations(member: &LocalMember, families: &mut Families) {
             "etcd_disk_backend_commit_duration_seconds",
             "The latency distributions of commit called by backend.",
             Unit::Seconds,
-            counted.commits.read(),
+            counted.flusher.commits.read(),
         ),
         (
             "etcd_disk_backend_defrag_duration_seconds",
             "The latency distribution of backend defragmentation.",
             Unit::Seconds,
-            counted.defragmentations.read(),
+            counted.flusher.defragmentations.read(),
         ),
         (
             "etcd_disk_backend_snapshot_duration_seconds",
@@ -200,13 +200,13 @@ fn durations(member: &LocalMember, families: &mut Families) {
             "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
             "Bucketed histogram of db compaction pause duration.",
             Unit::Milliseconds,
-            counted.compaction_steps.read(),
+            counted.flusher.compaction_steps.read(),
         ),
         (
             "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
             "Bucketed histogram of db compaction total duration.",
             Unit::Milliseconds,
-            counted.compactions.read(),
+            counted.flusher.compactions.read(),
         ),
     ] {
         families.histogram(name, help, unit, &read);

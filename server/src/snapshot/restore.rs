@@ -17,7 +17,8 @@ use std::thread;
 use bytes::Bytes;
 use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row};
-use keystead_raft::{DataDirError, RestoredDir, first_applied_state};
+use keystead_raft::first_applied_state;
+use keystead_storage::data_dir::{DataDirError, RestoredDir};
 
 use super::buckets::{Buckets, Facts, FileRow};
 use super::progress::Progress;

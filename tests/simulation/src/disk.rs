@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_raft::wal::{File, Files};
+use keystead_storage::wal::{File, Files};
 use parking_lot::Mutex;
 
 const SECTOR_BYTES: usize = 512;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_raft::simulation::{Environment, Inspector};
-use keystead_raft::wal::EntryId;
 use keystead_raft::{Consensus, Observer, ResponseFuture};
 use keystead_server::lease::{self, Lessor, Renewals, Revocations};
 use keystead_state::{Applied, Reader, Refusal};
+use keystead_storage::wal::EntryId;
 
 use crate::leases::{self, HostClock};
 use crate::load;

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::Member;
-use keystead_raft::{Config, Identity, wal};
+use keystead_raft::{Config, Identity};
 use keystead_state::Limits;
+use keystead_storage::wal;
 
 /// The ports of every member. Its address has the first one until a membership change replaces it.
 pub const PORTS: [u16; 2] = [2380, 2381];

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_state::{Reader, Refusal};
+use keystead_storage::position_after;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
@@ -22,11 +23,10 @@ use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
 use tokio::sync::Mutex;
 
 use crate::config::Config;
-use crate::member_info::{MemberInfo, published_members};
-use crate::member_state::position_after;
 use crate::peers::Peers;
 use crate::raft_handle::Raft;
-use crate::type_config::{Membership, Payload, StoredMembership, TypeConfig};
+use crate::types::member_info::{MemberInfo, published_members};
+use crate::types::type_config::{Membership, Payload, StoredMembership, TypeConfig};
 use rules::Facts;
 
 pub use rules::MemberChange;

@@ -13,7 +13,7 @@ use super::handshake::{HandshakeError, handshake};
 use super::socket::OpenConnection;
 
 /// Connects to `target`. If the dial fails or takes long, also asks `target` to dial back.
-pub(super) async fn connect(
+pub(crate) async fn connect(
     shared: &Shared,
     target: u64,
     line: Line,
@@ -34,7 +34,7 @@ pub(super) async fn connect(
 }
 
 /// Connects to the first peer URL of `target` at which that member answers.
-pub(super) async fn directly(
+pub(crate) async fn directly(
     shared: &Shared,
     target: u64,
     line: Line,

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use keystead_proto::peer::{Answer, Appended, Ask, Nothing, answer, ask};
+use keystead_storage::halt::halt;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
@@ -25,9 +26,8 @@ use super::handshake::HandshakeError;
 use super::socket::{OpenConnection, Socket};
 use super::translate;
 use super::{Purpose, Shared};
-use crate::halt::halt;
 use crate::metrics::{InProgress, PeerMetrics};
-use crate::type_config::TypeConfig;
+use crate::types::type_config::TypeConfig;
 
 /// Requests that may wait for the connection. A log session has at most a quarter as many unanswered.
 const WAITING_COMMANDS: usize = 256;

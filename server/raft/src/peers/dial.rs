@@ -4,10 +4,11 @@ use std::io;
 
 use tokio::net::{TcpStream, UnixStream};
 
-use super::encryption::{self, PeerTls};
+use super::encryption;
 use super::socket::Socket;
+use crate::config::PeerTls;
 #[cfg(feature = "simulation")]
-use crate::blocking::simulated;
+use keystead_storage::blocking::simulated;
 
 /// Connects to a peer URL. `tls` is needed for `https` and `unixs`.
 pub(crate) async fn connect(url: &str, tls: Option<&PeerTls>) -> io::Result<Box<dyn Socket>> {
@@ -16,7 +17,7 @@ pub(crate) async fn connect(url: &str, tls: Option<&PeerTls>) -> io::Result<Box<
         Some(("http", authority)) if simulated() => {
             let stream = turmoil::net::TcpStream::connect(authority).await?;
             Ok(Box::new(
-                crate::simulation::faulty_connection::FaultyConnection::dialled(stream)?,
+                super::faulty_connection::FaultyConnection::dialled(stream)?,
             ))
         }
         Some(("http", authority)) => Ok(Box::new(connect_tcp(authority).await?)),

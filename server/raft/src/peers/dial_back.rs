@@ -23,7 +23,7 @@ use super::socket::OpenConnection;
 const WAITING_REQUESTS: usize = 32;
 
 /// Both roles of this member: it asks others to dial back, and they ask it.
-pub(super) struct DialBacks {
+pub(crate) struct DialBacks {
     callers: Mutex<BTreeMap<u64, Caller>>,
     requests: mpsc::Sender<u64>,
     requested: tokio::sync::Mutex<mpsc::Receiver<u64>>,
@@ -39,7 +39,7 @@ struct Caller {
 }
 
 impl DialBacks {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let (requests, requested) = mpsc::channel(WAITING_REQUESTS);
         Self {
             callers: Mutex::default(),
@@ -49,12 +49,12 @@ impl DialBacks {
     }
 
     /// Notes that `member` is alive and reads `answers`.
-    pub(super) fn heard(&self, member: u64, answers: &mpsc::Sender<Answer>) {
+    pub(crate) fn heard(&self, member: u64, answers: &mpsc::Sender<Answer>) {
         self.callers.lock().entry(member).or_default().answers = Some(answers.downgrade());
     }
 
     /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none comes within `patience`.
-    pub(super) async fn ask(&self, member: u64, patience: Duration) -> Option<OpenConnection> {
+    pub(crate) async fn ask(&self, member: u64, patience: Duration) -> Option<OpenConnection> {
         let (deliver, delivered) = oneshot::channel();
         {
             let mut callers = self.callers.lock();
@@ -74,7 +74,7 @@ impl DialBacks {
     }
 
     /// Passes a connection from `member` to the dial that has waited longest. Closes it if none waits any more.
-    pub(super) fn deliver(&self, member: u64, mut connection: OpenConnection) {
+    pub(crate) fn deliver(&self, member: u64, mut connection: OpenConnection) {
         let mut callers = self.callers.lock();
         let Some(caller) = callers.get_mut(&member) else {
             return;
@@ -88,12 +88,12 @@ impl DialBacks {
     }
 
     /// Notes that `member` asks this one to dial it. If too many requests wait, it asks again later.
-    pub(super) fn request(&self, member: u64) {
+    pub(crate) fn request(&self, member: u64) {
         self.requests.try_send(member).ok();
     }
 
     /// Waits for the next member that asks this one to dial it.
-    pub(super) async fn next_request(&self) -> u64 {
+    pub(crate) async fn next_request(&self) -> u64 {
         let next = self.requested.lock().await.recv().await;
         next.expect("this value holds a sender")
     }

@@ -1,30 +1,14 @@
 //! TLS between members, with the crate `keystead-tls`. The other files in this folder only see a [`Socket`].
 
-use std::fmt;
 use std::io;
-use std::sync::Arc;
 
-use keystead_tls::{Connector, Handshakes, Socket as Unpolled};
+use keystead_tls::Socket as Unpolled;
 
 use super::socket::Socket;
-
-/// The certificates of this member for connections with other members.
-#[derive(Clone)]
-pub struct PeerTls {
-    /// For connections that this member opens.
-    pub connector: Arc<Connector>,
-    /// For connections that other members open.
-    pub handshakes: Arc<Handshakes>,
-}
-
-impl fmt::Debug for PeerTls {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("PeerTls").finish_non_exhaustive()
-    }
-}
+use crate::config::PeerTls;
 
 /// Encrypts a connection to the member at `host`.
-pub(super) async fn connect(
+pub(crate) async fn connect(
     tls: Option<&PeerTls>,
     host: &str,
     socket: Box<dyn Socket>,
@@ -39,7 +23,7 @@ pub(super) async fn connect(
 }
 
 /// A connection that another member opened.
-pub(super) enum Accepted {
+pub(crate) enum Accepted {
     /// Ready for use.
     Plain(Box<dyn Socket>),
     /// Starts with a TLS handshake. If `may_be_plain`, the member may also use plain text.
@@ -51,7 +35,7 @@ pub(super) enum Accepted {
 
 impl Accepted {
     /// Completes the TLS handshake, if there is one. Logs a failed handshake with etcd's message.
-    pub(super) async fn open(self, tls: Option<&PeerTls>) -> io::Result<Box<dyn Socket>> {
+    pub(crate) async fn open(self, tls: Option<&PeerTls>) -> io::Result<Box<dyn Socket>> {
         let (socket, may_be_plain) = match self {
             Self::Plain(socket) => return Ok(socket),
             Self::Encrypted {

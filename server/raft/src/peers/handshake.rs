@@ -7,10 +7,10 @@ use std::io;
 use bytes::BytesMut;
 use keystead_proto::peer::{Hello, Line, Welcome};
 use keystead_state::{Format, NewerFormat};
+use keystead_storage::data_dir::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 
 use super::frame::{self, FrameReader};
-use crate::data_dir::Identity;
 
 /// The only version of the protocol between members.
 const VERSION: u32 = 1;

@@ -5,16 +5,16 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::Line;
 use keystead_state::Format;
+use keystead_storage::data_dir::Identity;
 use prost::Message as _;
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::dial::connect;
-use super::encryption::PeerTls;
 use super::frame::{self, FrameReader};
 use super::handshake::{HandshakeError, handshake};
-use crate::data_dir::Identity;
+use crate::config::PeerTls;
 use crate::task::boxed;
 
 /// The member list of a cluster, as one member knows it.

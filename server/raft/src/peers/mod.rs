@@ -4,7 +4,7 @@
 //!  openraft's tasks ──► Peer ──► PeerConnection ──► one connection for each member and purpose
 //!                       network  connection, handshake
 //!
-//!  RaftCore ◄────── Raft's handle ◄── serve ◄─────── connections that other members dialled
+//!  RaftCore ◄────── Raft's handle ◄── serving ◄───── connections that other members dialled
 //! ```
 //!
 //! A member dials every other member for calls (votes, heartbeats, pings, forwarded requests). While it leads, it also dials them
@@ -13,20 +13,21 @@
 //! All connections are tasks on the core thread, so a message reaches openraft, and leaves it, without waking another
 //! thread. For a single write those wake-ups were most of a cluster's cost.
 
-mod connect;
+pub(crate) mod agreement;
+pub(crate) mod connect;
 mod connection;
-mod dial;
+pub(crate) mod dial;
 mod dial_back;
 pub(crate) mod encryption;
-mod frame;
-mod handshake;
-mod hash;
+#[cfg(feature = "simulation")]
+pub(crate) mod faulty_connection;
+pub(crate) mod frame;
+pub(crate) mod handshake;
 mod member_list;
 mod network;
 mod pings;
-mod serve;
 mod snapshot_send;
-mod socket;
+pub(crate) mod socket;
 pub(crate) mod translate;
 mod window;
 
@@ -36,53 +37,44 @@ use std::time::Duration;
 
 use keystead_proto::peer;
 use keystead_state::Reader;
+use keystead_storage::data_dir::Identity;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 pub(crate) use connection::ConnectionError;
-pub use encryption::PeerTls;
-pub(crate) use hash::ask_all as ask_for_hashes;
-pub use hash::{HashAnswer, HashError, PeerHash};
 pub use member_list::{Roster, ask_for_members};
 pub(crate) use pings::send as send_pings;
-pub use serve::PeerListener;
-pub(crate) use serve::{ServerContext, all as serve_all};
 
-use crate::agreement::Agreement;
 use crate::callbacks::Observer;
-use crate::config::Config;
-use crate::data_dir::Identity;
+use crate::config::{Config, PeerTls};
 use crate::member_state::MemberState;
 use crate::task::boxed;
+use agreement::Agreement;
 use connection::PeerConnection;
 use dial_back::DialBacks;
 
 /// How long a peer may take to answer on the log's connection: its disk may be slow.
 const LOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a dial may take, including name resolution and handshake.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time limits that follow from the configuration.
-struct Timing {
+pub(crate) struct Timing {
     dial: Duration,
     heartbeat: Duration,
-    election: Duration,
+    pub(crate) election: Duration,
 }
 
 /// What all connections use.
 pub(crate) struct Shared {
-    me: Identity,
+    pub(crate) me: Identity,
     pub(crate) tls: Option<PeerTls>,
-    timing: Timing,
-    member_state: Arc<MemberState>,
-    observer: Arc<dyn Observer>,
+    pub(crate) timing: Timing,
+    pub(crate) member_state: Arc<MemberState>,
+    pub(crate) observer: Arc<dyn Observer>,
     pub(crate) agreement: Agreement,
-    dial_backs: DialBacks,
-    /// A snapshot that was received in part. At most one snapshot is received at a time.
-    partial_snapshot: tokio::sync::Mutex<Option<serve::PartialSnapshot>>,
-    /// The number of snapshots that were started. When it grows, the transfer in progress stops in favour of the new one.
-    snapshots_started: watch::Sender<u64>,
+    pub(crate) dial_backs: DialBacks,
 }
 
 impl Shared {
@@ -104,8 +96,6 @@ impl Shared {
             observer,
             agreement: Agreement::new(config.identity.member_id, reader),
             dial_backs: DialBacks::new(),
-            partial_snapshot: tokio::sync::Mutex::default(),
-            snapshots_started: watch::Sender::default(),
         }
     }
 }

@@ -15,7 +15,6 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -23,11 +22,11 @@ use super::connection::{ConnectionError, LogEvent, LogSession};
 use super::translate::{self, InvalidMessage};
 use super::window::Window;
 use super::{PeerConnections, Peers, snapshot_send};
-use crate::encoding;
-use crate::member_info::MemberInfo;
-use crate::snapshot::{Snapshot, SnapshotData};
 use crate::task::boxed;
-use crate::type_config::{LogId, TypeConfig, Vote};
+use crate::types::encoding;
+use crate::types::member_info::MemberInfo;
+use crate::types::snapshot::{Snapshot, SnapshotData};
+use crate::types::type_config::{LogId, TypeConfig, Vote};
 
 /// openraft's client for one member.
 pub(crate) struct Peer {

@@ -13,6 +13,7 @@ use keystead_proto::peer::{
     Answer, Ask, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
     SnapshotRows, SnapshotTableEntry, answer, ask,
 };
+use keystead_storage::blocking::{run_blocking, simulated};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
@@ -20,10 +21,9 @@ use super::connect::connect;
 use super::handshake::HandshakeError;
 use super::socket::OpenConnection;
 use super::{Purpose, Shared, frame, translate};
-use crate::blocking::{run_blocking, simulated};
 use crate::metrics::PeerMetrics;
-use crate::snapshot::{Snapshot, SnapshotData};
-use crate::type_config::Vote;
+use crate::types::snapshot::{Snapshot, SnapshotData};
+use crate::types::type_config::Vote;
 
 /// Payload bytes in one message. Simulations use small messages, so that a small store needs many.
 const STEP_BYTES: usize = 512 << 10;

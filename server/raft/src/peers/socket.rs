@@ -10,14 +10,14 @@ pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// The two halves of a connection.
-pub(super) struct OpenConnection {
-    pub(super) frames: FrameReader<ReadHalf<Box<dyn Socket>>>,
-    pub(super) writer: WriteHalf<Box<dyn Socket>>,
+pub(crate) struct OpenConnection {
+    pub(crate) frames: FrameReader<ReadHalf<Box<dyn Socket>>>,
+    pub(crate) writer: WriteHalf<Box<dyn Socket>>,
 }
 
 impl OpenConnection {
     /// A connection that is ready for its handshake.
-    pub(super) fn over(socket: Box<dyn Socket>) -> Self {
+    pub(crate) fn over(socket: Box<dyn Socket>) -> Self {
         let (reader, writer) = tokio::io::split(socket);
         let frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
         Self { frames, writer }

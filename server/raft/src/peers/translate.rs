@@ -7,8 +7,8 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
-use crate::encoding::{self, DecodeError};
-use crate::type_config::{Entry, LogId, TypeConfig, Vote};
+use crate::types::encoding::{self, DecodeError};
+use crate::types::type_config::{Entry, LogId, TypeConfig, Vote};
 
 /// A follower's answer to an append.
 pub(crate) type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
@@ -194,7 +194,7 @@ pub(crate) fn parse_transferred(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::type_config::{Payload, Proposal};
+    use crate::types::type_config::{Payload, Proposal};
     use bytes::Bytes;
 
     fn id(term: u64, index: u64) -> LogId {

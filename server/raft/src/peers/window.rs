@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::type_config::LogId;
+use crate::types::type_config::LogId;
 
 /// Appends of one session that may be unanswered. Together with the byte limit, this bounds the memory that a slow follower
 /// costs on both sides.

@@ -9,11 +9,10 @@ use keystead_mvcc as mvcc;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Record;
 use keystead_state::{Limits, Outcome, Reader};
+use keystead_storage::data_dir::DataDirError;
 
 use super::{Collected, NoObserver, TIMEOUT, dump, eventually, kill, propose, put, revision, stop};
-use crate::{
-    Config, Consensus, DataDirError, Identity, MemberChange, PeerListener, ReplySink, StartError,
-};
+use crate::{Config, Consensus, Identity, MemberChange, PeerListener, ReplySink, StartError};
 
 /// Long enough for a debug build on a busy machine.
 const ELECTION: Duration = Duration::from_millis(1500);

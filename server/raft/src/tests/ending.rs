@@ -6,8 +6,8 @@ use std::process::{Command, Output, Stdio};
 use keystead_proto::internal::Record;
 
 use super::{config, start};
-use crate::encoding;
-use crate::type_config::Proposal;
+use crate::types::encoding;
+use crate::types::type_config::Proposal;
 
 /// Set in the child process only. Says how it must fail.
 const CAUSE: &str = "KEYSTEAD_TEST_ENDS_BY";
@@ -32,7 +32,7 @@ fn is_child() -> bool {
 #[test]
 fn a_panic_on_any_thread_aborts_the_process_with_a_log_line() {
     if is_child() {
-        crate::abort_on_panic();
+        keystead_storage::halt::abort_on_panic();
         let caught = std::thread::spawn(|| panic!("of this test")).join();
         unreachable!("the process outlived the panic: {caught:?}");
     }

@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::FutureExt as _;
+use keystead_storage::data_dir::InstallMarker;
+use keystead_storage::wal::{Disk, File, Files, Options, Wal};
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use openraft::type_config::TypeConfigExt as _;
 use parking_lot::{Condvar, Mutex};
 
-use crate::install_marker::InstallMarker;
 use crate::log_storage::LogStorage;
 use crate::member_state::MemberState;
-use crate::type_config::{Entry, LogId, Payload, TypeConfig, Vote};
-use crate::wal::{Disk, File, Files, Options, Wal};
+use crate::types::type_config::{Entry, LogId, Payload, TypeConfig, Vote};
 
 /// Syncs wait until it is opened.
 #[derive(Default)]

@@ -1,7 +1,5 @@
 //! The state machine without openraft's core: errors that stop the member, snapshots, and long entries.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use futures::stream;
 use keystead_mvcc::KeyValueRef;
@@ -13,9 +11,9 @@ use prost::Message as _;
 
 use super::storage_suite::{alone, alone_with};
 use super::{dump, put};
-use crate::encoding;
-use crate::machine::Machine;
-use crate::type_config::{Entry, LogId, Payload, Proposal};
+use crate::applying::machine::{Machine, last_flush};
+use crate::types::encoding;
+use crate::types::type_config::{Entry, LogId, Payload, Proposal};
 
 fn entry(index: u64, stored: Bytes) -> Entry {
     let payload = Payload::Normal(Proposal {
@@ -103,7 +101,10 @@ async fn a_snapshot_replaces_the_whole_state() {
     assert_eq!(dump(&target.reader), dump(&source.reader));
     assert_eq!(target.member_state.applied(), 500);
     assert_eq!(
-        target.flusher_thread.handle.last_flush().unwrap().last,
+        last_flush(&target.flusher_thread.handle)
+            .unwrap()
+            .unwrap()
+            .last,
         snapshot.meta.last_log_id
     );
     for machine in [&mut sender, &mut receiver] {
@@ -117,12 +118,13 @@ async fn a_snapshot_replaces_the_whole_state() {
 
 #[tokio::test]
 async fn a_flush_stops_at_the_synced_end_of_the_log() {
-    let (guard, _log, mut machine) = alone_with(Arc::new(|| 2));
+    let (guard, _log, mut machine) = alone_with(2);
     for index in 0..5 {
         let put = command(vec![put(&format!("k{index}"), "v")]);
         apply(&mut machine, entry(index, put)).await.unwrap();
     }
-    let flushed = guard.flusher_thread.handle.flush().await.unwrap();
+    guard.flusher_thread.handle.flush().await.unwrap();
+    let flushed = last_flush(&guard.flusher_thread.handle).unwrap().unwrap();
     assert_eq!(flushed.last, Some(LogId::new_term_index(1, 1)));
 }
 

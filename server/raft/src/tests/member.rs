@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use keystead_state::Refusal;
+use keystead_storage::data_dir::DataDirError;
 
 use super::{Collected, TIMEOUT, compact, config, dump, propose, put, revision, start, stop};
 use crate::{ReplySink, StartError};
@@ -110,7 +111,7 @@ fn a_second_member_on_the_same_directory_is_refused() {
         crate::Consensus::start(config(tmp.path()), Vec::new(), Arc::new(super::NoObserver));
     assert!(matches!(
         second,
-        Err(StartError::DataDir(crate::DataDirError::InUse(_)))
+        Err(StartError::DataDir(DataDirError::InUse(_)))
     ));
     stop(consensus);
 }

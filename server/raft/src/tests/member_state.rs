@@ -7,7 +7,7 @@ use openraft::type_config::alias::InstantOf;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 
 use crate::member_state::MemberState;
-use crate::type_config::{LogId, Membership, TypeConfig};
+use crate::types::type_config::{LogId, Membership, TypeConfig};
 
 fn voters<const N: usize>(ids: [u64; N]) -> Membership {
     Membership::new_with_defaults(vec![BTreeSet::from(ids)], [1, 2])

@@ -21,12 +21,11 @@ use keystead_mvcc::{Query, Read as _};
 use keystead_proto::etcdserverpb::{CompactionRequest, PutRequest};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Applied, Limits, Outcome, Reader, Reply};
+use keystead_storage::data_dir::DataDirError;
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use crate::{
-    Config, Consensus, DataDirError, Identity, Observer, ReplySink, ResponseFuture, StartError,
-};
+use crate::{Config, Consensus, Identity, Observer, ReplySink, ResponseFuture, StartError};
 
 pub(super) const ME: Identity = Identity {
     cluster_id: 0xc1,
@@ -60,7 +59,7 @@ impl Observer for NoObserver {
         Box::pin(std::future::ready(None))
     }
 
-    fn applied(&self, _: crate::wal::EntryId, _: &Applied) {}
+    fn applied(&self, _: keystead_storage::wal::EntryId, _: &Applied) {}
 
     fn leader_changed(&self, _: bool, _: u64) {}
 }

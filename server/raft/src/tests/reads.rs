@@ -4,15 +4,15 @@ use std::time::{Duration, Instant};
 
 use keystead_proto::peer::{ReadIndex, answer, ask};
 use keystead_state::Refusal;
+use keystead_storage::position_after;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use super::{TIMEOUT, eventually, put};
 use crate::Config;
-use crate::member_state::position_after;
 use crate::peers::translate;
-use crate::type_config::Vote;
+use crate::types::type_config::Vote;
 
 /// Three members. The leader may change during a test.
 struct Three {

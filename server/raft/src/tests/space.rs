@@ -10,12 +10,13 @@ use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, DeleteRangeRequest};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Outcome, Reader, Refusal};
+use keystead_storage::data_dir::DataDirError;
 
 use super::{
     ME, NoObserver, TIMEOUT, compact, config, dump, eventually, kill, propose, put, start, stop,
     try_start,
 };
-use crate::{Config, Consensus, DataDirError, StartError};
+use crate::{Config, Consensus, StartError};
 
 const MIB: u64 = 1 << 20;
 const NO_SPACE: AlarmMember = AlarmMember {

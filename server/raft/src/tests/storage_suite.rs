@@ -4,21 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_state::Reader;
+use keystead_storage::Position;
+use keystead_storage::blocking::drive;
+use keystead_storage::data_dir::{Ballast, DataDir};
+use keystead_storage::flusher::{self, FlusherThread};
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use super::{NoObserver, config};
-use crate::blocking::drive;
-use crate::data_dir::DataDir;
-use crate::flusher::{self, FlusherContext, FlusherThread};
-use crate::forwarded_writes::ForwardedWrites;
+use crate::applying::forwarded_writes::ForwardedWrites;
+use crate::applying::machine::{ApplyContext, Machine};
 use crate::log_storage::LogStorage;
-use crate::machine::{ApplyContext, Machine};
 use crate::member_state::MemberState;
-use crate::open;
-use crate::space::Alarm;
-use crate::type_config::TypeConfig;
+use crate::starting::open;
+use crate::types::type_config::TypeConfig;
 
 struct Builder;
 
@@ -34,11 +34,41 @@ pub(super) struct Guard {
 /// A log and a state machine in a new directory, without openraft's core. It flushes only on request.
 pub(super) fn alone() -> (Guard, LogStorage, Machine) {
     // The tests apply entries that are not in the log.
-    alone_with(Arc::new(|| u64::MAX))
+    alone_with(u64::MAX)
+}
+
+/// A member without a ballast or an alarm, whose log is synced up to a fixed position.
+struct Host {
+    member_state: Arc<MemberState>,
+    synced: Position,
+}
+
+impl flusher::Host for Host {
+    fn applied(&self) -> Position {
+        self.member_state.applied()
+    }
+
+    fn synced(&self) -> Position {
+        self.synced
+    }
+
+    fn set_unflushed_bytes(&self, bytes: u64) {
+        self.member_state.set_unflushed_bytes(bytes);
+    }
+
+    fn ballast_bytes(&self) -> u64 {
+        0
+    }
+
+    fn alarm_is_raised(&self) -> bool {
+        false
+    }
+
+    fn propose_alarm(&self) {}
 }
 
 /// Like [`alone`], with a chosen synced position of the log.
-pub(super) fn alone_with(synced: flusher::Synced) -> (Guard, LogStorage, Machine) {
+pub(super) fn alone_with(synced: Position) -> (Guard, LogStorage, Machine) {
     let dir = tempfile::tempdir().unwrap();
     let config = crate::Config {
         flush_interval: Duration::from_secs(3600),
@@ -53,24 +83,21 @@ pub(super) fn alone_with(synced: flusher::Synced) -> (Guard, LogStorage, Machine
         parts.install_marker,
     )
     .unwrap();
-    let context = FlusherContext {
-        member_state: member_state.clone(),
+    let context = flusher::Context {
         store: parts.store.clone(),
-        synced,
-        log_bytes: Arc::new(|| 0),
-        purge_before: 0,
-        log_lacks_space: Arc::new(|| false),
-        ballast_bytes: Arc::new(|| 0),
-        no_space: Alarm {
-            is_raised: Arc::new(|| false),
-            propose: Arc::new(|| ()),
-        },
+        wal: parts.wal.clone(),
+        ballast: Ballast::of(&config.data_dir),
+        host: Arc::new(Host {
+            member_state: member_state.clone(),
+            synced,
+        }),
+        metrics: Arc::default(),
     };
     let flusher_thread = flusher::start(
         parts.flusher,
         parts.flushed,
-        parts.applied_state.clone(),
-        &config,
+        parts.stored_state,
+        config.flusher_options(),
         context,
     )
     .unwrap();

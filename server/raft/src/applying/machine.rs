@@ -1,0 +1,272 @@
+//! openraft's state machine. It decodes each committed entry, applies it to the replicated state, and passes the results to
+//! the proposers.
+//!
+//! It runs on the core thread, but long entries are applied on a blocking thread. It never waits for a disk: the flusher
+//! makes the applied state durable later. An entry that cannot be decoded or applied is returned to openraft as an error,
+//! which ends the member.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt as _};
+use keystead_mvcc::Store;
+use keystead_proto::internal::Record;
+use keystead_state::{Applied, Format, Outcome, Reader, Requests, State, loggable};
+use keystead_storage::blocking::{drop_blocking, run_blocking};
+use keystead_storage::flusher;
+use keystead_storage::position_after;
+use keystead_storage::wal::Wal;
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::applying::forwarded_writes::ForwardedWrites;
+use crate::callbacks::Observer;
+use crate::log_storage::entry_id;
+use crate::member_state::MemberState;
+use crate::metrics::InProgress;
+use crate::types::encoding::{self, AppliedState};
+use crate::types::member_info::members_of;
+use crate::types::snapshot::{self, Snapshot, SnapshotData};
+use crate::types::type_config::{
+    Entry, LogId, Payload, SnapshotMeta, StoredMembership, TypeConfig,
+};
+
+/// An entry that touches more keys takes a millisecond or more and is applied on a blocking thread.
+const KEYS_ON_CORE: u64 = 500;
+
+/// The state machine; see the module's documentation.
+pub(crate) struct Machine {
+    /// Locked by this value or by the blocking thread that applies an entry; this value waits for that thread.
+    state: Arc<Mutex<State>>,
+    store: Store,
+    applied_state: AppliedState,
+    wal: Arc<Wal>,
+    context: ApplyContext,
+}
+
+/// The parts that must learn of applied entries.
+pub(crate) struct ApplyContext {
+    pub(crate) observer: Arc<dyn Observer>,
+    pub(crate) member_state: Arc<MemberState>,
+    pub(crate) flusher: flusher::Handle,
+    pub(crate) reader: Reader,
+    pub(crate) forwards: Arc<ForwardedWrites>,
+    /// A warning is logged if applying an entry takes longer.
+    pub(crate) slow_apply: Duration,
+}
+
+impl Machine {
+    /// `applied_state` must be that of the store's last flush.
+    pub(crate) fn new(
+        state: State,
+        store: Store,
+        applied_state: AppliedState,
+        wal: Arc<Wal>,
+        context: ApplyContext,
+    ) -> Self {
+        if let Some(last) = &applied_state.last {
+            context.member_state.set_applied(last);
+        }
+        Self {
+            state: Arc::new(Mutex::new(state)),
+            store,
+            applied_state,
+            wal,
+            context,
+        }
+    }
+
+    async fn apply_entry(&mut self, entry: Entry) -> io::Result<Vec<Outcome>> {
+        let (mut origins, mut records) = (Vec::new(), Vec::new());
+        let mut format = self.context.reader.format();
+        let requests = match entry.payload {
+            Payload::Normal(proposal) => {
+                let read = encoding::entry(proposal.stored).map_err(io::Error::other)?;
+                (origins, records) = (read.origins, read.records);
+                let requests = Requests::read(&records).map_err(io::Error::other)?;
+                format = format.max(Format::numbered(read.version));
+                requests.in_format(format)
+            }
+            Payload::Blank => Requests::default(),
+            Payload::Membership(membership) => {
+                let requests = Requests::membership(members_of(&membership));
+                let membership = StoredMembership::new(Some(entry.log_id), membership);
+                self.applied_state = AppliedState::new(None, membership);
+                requests
+            }
+        };
+        self.applied_state.last = Some(entry.log_id);
+        let position = position_after(entry.log_id.index);
+        let (applied_state, state) = (self.applied_state.encode(format), self.state.clone());
+        let keys = state.lock().estimate_keys(&requests);
+        let apply = move || state.lock().apply(position, applied_state, requests);
+        let long = keys > KEYS_ON_CORE;
+        let began = Instant::now();
+        let applied = if long {
+            run_blocking(apply).await?
+        } else {
+            apply()
+        };
+        let applied = applied.map_err(io::Error::other)?;
+        self.measure(&records, &applied, began.elapsed());
+        // The observer runs before the position is published, so that a caller that waits for the entry also finds its
+        // tokens and leases.
+        self.context
+            .observer
+            .applied(entry_id(&entry.log_id), &applied);
+        self.context.member_state.set_applied(&entry.log_id);
+        self.tell_flusher(&applied);
+        let Applied {
+            mut outcomes,
+            sealed,
+            ..
+        } = applied;
+        self.context.forwards.applied(&origins, &mut outcomes);
+        if long {
+            // Dropping a million rows takes long too.
+            drop_blocking(sealed);
+        }
+        Ok(outcomes)
+    }
+
+    fn measure(&self, records: &[Record], applied: &Applied, took: Duration) {
+        let metrics = &self.context.member_state.metrics;
+        metrics.applied(records, applied, took);
+        let Some(first) = records.first().filter(|_| took > self.context.slow_apply) else {
+            return;
+        };
+        metrics.slow_applies.add(1);
+        tracing::warn!(
+            ?took,
+            "expected-duration" = ?self.context.slow_apply,
+            prefix = "",
+            request = loggable::record(first),
+            "requests in the log entry" = records.len(),
+            "apply request took too long"
+        );
+    }
+
+    /// Returns when everything in the log is on disk.
+    async fn barrier(&self) -> io::Result<()> {
+        let (done, reached) = tokio::sync::oneshot::channel();
+        self.wal
+            .barrier(Box::new(move |result| drop(done.send(result))))?;
+        reached.await.map_err(io::Error::other)?
+    }
+
+    fn tell_flusher(&self, applied: &Applied) {
+        let unflushed = self.store.sizes().unflushed_bytes;
+        self.context.member_state.set_unflushed_bytes(unflushed);
+        self.context.flusher.applied(unflushed);
+        if applied.compacted.is_some() {
+            self.context.flusher.compact();
+        }
+    }
+}
+
+impl RaftStateMachine<TypeConfig> for Machine {
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        Ok((
+            self.applied_state.last,
+            self.applied_state.membership().clone(),
+        ))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
+    {
+        while let Some(next) = entries.next().await {
+            let (entry, responder) = next?;
+            let outcomes = self.apply_entry(entry).await?;
+            if let Some(responder) = responder {
+                responder.send(outcomes);
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        Builder {
+            store: self.store.clone(),
+            flusher: self.context.flusher.clone(),
+        }
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        data: SnapshotData,
+    ) -> io::Result<()> {
+        // The store must not get ahead of the log on disk.
+        self.barrier().await?;
+        let (imported, applied_state) = match data {
+            SnapshotData::Received(imported, applied_state) => (*imported, applied_state),
+            SnapshotData::Here(store) => {
+                let import = self.context.flusher.begin_import().await?;
+                let building = run_blocking(move || snapshot::copy_store(&store, import));
+                let (applied_state, imported) = building.await??;
+                (imported, applied_state)
+            }
+        };
+        let promised = AppliedState::new(meta.last_log_id, meta.last_membership.clone());
+        if applied_state != promised && !failpoint!(TakeAnySnapshot) {
+            let mismatch = format!("a snapshot of {applied_state:?} came as one of {promised:?}");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, mismatch));
+        }
+        let _installing = InProgress::begin(&self.context.member_state.metrics.installing);
+        self.context.flusher.install(imported).await?;
+        let (state, store) = (self.state.clone(), self.store.clone());
+        let reloaded = run_blocking(move || state.lock().reload(&store)).await?;
+        reloaded.map_err(io::Error::other)?;
+        self.context
+            .member_state
+            .set_membership(applied_state.membership().membership());
+        if let Some(last) = &applied_state.last {
+            self.context.member_state.set_applied(last);
+            let position = position_after(last.index);
+            tracing::info!(position, "a snapshot is in the store's place");
+        }
+        self.applied_state = applied_state;
+        self.context.observer.restored(&self.context.reader);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        let last = last_flush(&self.context.flusher)?;
+        Ok(last.map(|applied_state| snapshot::of(&self.store, &applied_state)))
+    }
+}
+
+/// Creates a snapshot by flushing the store.
+pub(crate) struct Builder {
+    store: Store,
+    flusher: flusher::Handle,
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for Builder {
+    type SnapshotData = SnapshotData;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let flushed = self.flusher.flush().await;
+        let applied_state = match (flushed, last_flush(&self.flusher)?) {
+            (Ok(()), last) => last.unwrap_or_default(),
+            // On a full disk, the previous flush is used as the snapshot.
+            (Err(error), Some(last)) if error.kind() == io::ErrorKind::StorageFull => last,
+            (Err(error), _) => return Err(error),
+        };
+        Ok(snapshot::of(&self.store, &applied_state))
+    }
+}
+
+/// The applied state that the store would have after a crash.
+pub(crate) fn last_flush(flusher: &flusher::Handle) -> io::Result<Option<AppliedState>> {
+    let decoded = flusher.last_flush().map(AppliedState::decode);
+    decoded.transpose().map_err(io::Error::other)
+}

@@ -1,0 +1,155 @@
+//! Asks other members for the hash of their history up to a revision.
+//! Each request has its own connection: the other member reads all its rows for it, and a heartbeat must not wait that long.
+//! The caller need not take part in consensus, so a member can compare hashes before it starts. `serving/hash.rs` answers.
+
+use std::io;
+use std::time::Duration;
+
+use futures::future::join_all;
+use keystead_mvcc::HashKv;
+use keystead_proto::etcdserverpb::Member;
+use keystead_proto::peer::{Answer, Ask, Hash, Line, Reason, answer, ask};
+use keystead_storage::data_dir::Identity;
+use tokio::io::{ReadHalf, WriteHalf};
+use tokio::time::timeout;
+
+use crate::config::PeerTls;
+use crate::peers::DIAL_TIMEOUT;
+use crate::peers::dial::connect;
+use crate::peers::frame::{self, FrameReader};
+use crate::peers::handshake::{HandshakeError, handshake, send};
+use crate::peers::socket::Socket;
+
+/// The hash of another member's history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeerHash {
+    /// The hash, and the revisions that it covers.
+    pub hash: HashKv,
+    /// The member's current revision when it answered.
+    pub current_revision: i64,
+}
+
+/// Why a member returned no hash.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HashError {
+    /// The member has compacted the revision.
+    #[error("the member has compacted the revision")]
+    Compacted,
+    /// The member has not reached the revision yet.
+    #[error("the member has not reached the revision yet")]
+    Future,
+    /// The member could not be reached, or refused for the reason given.
+    #[error("{0}")]
+    Unanswered(String),
+}
+
+impl From<HandshakeError> for HashError {
+    fn from(error: HandshakeError) -> Self {
+        Self::Unanswered(error.to_string())
+    }
+}
+
+impl From<io::Error> for HashError {
+    fn from(error: io::Error) -> Self {
+        Self::Unanswered(error.to_string())
+    }
+}
+
+/// One member's answer to a request for its hash.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HashAnswer {
+    /// The member's id.
+    pub member_id: u64,
+    /// The hash, or why there is none.
+    pub answer: Result<PeerHash, HashError>,
+}
+
+/// Asks all `members` except `me` at once for their hash at `revision`, and sorts the answers by member id. A member that
+/// takes longer than `patience` counts as unanswered.
+pub(crate) async fn ask_for_hashes(
+    me: Identity,
+    tls: Option<PeerTls>,
+    members: Vec<Member>,
+    revision: i64,
+    patience: Duration,
+) -> Vec<HashAnswer> {
+    let others = members.into_iter().filter(|it| it.id != me.member_id);
+    let tls = tls.as_ref();
+    let asked = others.map(|member| async move {
+        let answer = timeout(patience, ask_one(me, tls, &member, revision)).await;
+        HashAnswer {
+            member_id: member.id,
+            answer: answer.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())),
+        }
+    });
+    let mut answers = join_all(asked).await;
+    answers.sort_unstable_by_key(|answer| answer.member_id);
+    answers
+}
+
+/// Asks at the first peer URL at which the member answers.
+async fn ask_one(
+    me: Identity,
+    tls: Option<&PeerTls>,
+    member: &Member,
+    revision: i64,
+) -> Result<PeerHash, HashError> {
+    let mut failed = HashError::Unanswered("the member's peer URLs are not known".to_owned());
+    for url in &member.peer_urls {
+        // A member that is still starting accepts connections but does not answer.
+        match timeout(DIAL_TIMEOUT, dial(me, tls, member.id, url)).await {
+            Ok(Ok((frames, writer))) => return request_hash(frames, writer, revision).await,
+            Ok(Err(error)) => failed = error.into(),
+            Err(_) => failed = io::Error::from(io::ErrorKind::TimedOut).into(),
+        }
+    }
+    Err(failed)
+}
+
+type Reader = FrameReader<ReadHalf<Box<dyn Socket>>>;
+type Writer = WriteHalf<Box<dyn Socket>>;
+
+async fn dial(
+    me: Identity,
+    tls: Option<&PeerTls>,
+    to: u64,
+    url: &str,
+) -> Result<(Reader, Writer), HandshakeError> {
+    let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
+    let mut frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
+    handshake(me, to, Line::Hash, &mut frames, &mut writer).await?;
+    Ok((frames, writer))
+}
+
+async fn request_hash(
+    mut frames: Reader,
+    mut writer: Writer,
+    revision: i64,
+) -> Result<PeerHash, HashError> {
+    let what = Some(ask::What::HashAt(revision));
+    send(&mut writer, &Ask { id: 1, what }).await?;
+    let answer = frames.next::<Answer>().await?;
+    match answer.and_then(|answer| answer.what) {
+        Some(answer::What::Hash(hash)) => Ok(parse_hash(&hash)),
+        Some(answer::What::Refused(refused)) => Err(match refused.reason() {
+            Reason::Compacted => HashError::Compacted,
+            Reason::Future => HashError::Future,
+            _ => HashError::Unanswered(refused.text),
+        }),
+        // A release without this request closes the connection.
+        _ => Err(HashError::Unanswered(
+            "the member does not support hash requests".to_owned(),
+        )),
+    }
+}
+
+fn parse_hash(hash: &Hash) -> PeerHash {
+    PeerHash {
+        hash: HashKv {
+            hash: hash.hash,
+            compact_revision: hash.compact_revision,
+            hash_revision: hash.hash_revision,
+        },
+        current_revision: hash.current_revision,
+    }
+}

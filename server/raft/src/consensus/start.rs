@@ -1,0 +1,173 @@
+//! Starts a member: opens its data, makes its parts and hands them to the core thread.
+
+use std::sync::Arc;
+
+use keystead_state::Reader;
+use keystead_storage::blocking::drive;
+use keystead_storage::data_dir::Ballast;
+use keystead_storage::flusher;
+use parking_lot::Mutex;
+
+use super::{Consensus, Inner};
+use crate::applying::forwarded_writes::ForwardedWrites;
+use crate::applying::machine::{ApplyContext, Machine};
+use crate::callbacks::Observer;
+use crate::checks::initial;
+use crate::config::Config;
+use crate::flushing::host::FlusherHost;
+use crate::leading::transfer::LeadershipTransfer;
+use crate::log_storage::{LogReader, LogStorage};
+use crate::member_state::MemberState;
+use crate::membership::Members;
+use crate::peers;
+use crate::proposing::queue::ProposalQueue;
+use crate::reading::reads;
+use crate::serving::PeerListener;
+use crate::starting::core::{self, Core, Running};
+use crate::starting::open::{self, Parts, StartError};
+
+impl Consensus {
+    /// Starts the member on its data directory, and blocks until it is ready: every entry that is known to be committed was
+    /// applied and, if the member is the only voter, it leads.
+    ///
+    /// A new directory starts a cluster of the configured founders, which works as soon as a majority of them has started.
+    /// Without founders, the member waits for the cluster that has added it. Other members connect to `listeners`.
+    /// `observer` may be called before this returns.
+    ///
+    /// # Errors
+    /// See [`StartError`]. No thread is left running.
+    pub fn start(
+        config: Config,
+        listeners: Vec<PeerListener>,
+        observer: Arc<dyn Observer>,
+    ) -> Result<(Self, Reader), StartError> {
+        drive(Self::begin(config, None, listeners, observer, |_, _| {}))
+    }
+
+    /// Starts the member. `opened` gets access to the log before any entry is applied.
+    pub(crate) async fn begin(
+        config: Config,
+        log: open::Log,
+        listeners: Vec<PeerListener>,
+        observer: Arc<dyn Observer>,
+        opened: impl FnOnce(LogReader, Arc<MemberState>),
+    ) -> Result<(Self, Reader), StartError> {
+        let Parts {
+            data_dir,
+            wal,
+            recovered,
+            store,
+            flusher,
+            flushed,
+            state,
+            reader,
+            applied_state,
+            stored_state,
+            install_marker,
+        } = open::open(&config, log).await?;
+        if config.initial_corrupt_check {
+            initial::check(&config, &reader)?;
+        }
+        let identity = config.identity;
+        let member_id = identity.member_id;
+        let member_state = Arc::new(MemberState::of(member_id));
+        let log = LogStorage::new(
+            wal.clone(),
+            &recovered,
+            member_state.clone(),
+            install_marker.clone(),
+        )?;
+        opened(log.reader(), member_state.clone());
+        let queue = ProposalQueue::new(config.proposal_deadline());
+        let context = flusher::Context {
+            store: store.clone(),
+            wal: wal.clone(),
+            ballast: Ballast::of(&config.data_dir),
+            host: Arc::new(FlusherHost {
+                config: config.clone(),
+                member_state: member_state.clone(),
+                wal: wal.clone(),
+                reader: reader.clone(),
+                queue: queue.clone(),
+                alarm_proposal: Arc::default(),
+            }),
+            metrics: member_state.metrics.flusher.clone(),
+        };
+        let options = config.flusher_options();
+        let flusher_thread = flusher::start(flusher, flushed, stored_state, options, context)
+            .map_err(StartError::Thread)?;
+        let handle = flusher_thread.handle.clone();
+        let applied_state = applied_state.unwrap_or_default();
+        let forwards = Arc::new(ForwardedWrites::of(member_id));
+        let machine = Machine::new(
+            state,
+            store.clone(),
+            applied_state,
+            wal.clone(),
+            ApplyContext {
+                observer: observer.clone(),
+                member_state: member_state.clone(),
+                flusher: handle.clone(),
+                reader: reader.clone(),
+                forwards: forwards.clone(),
+                slow_apply: config.slow_apply,
+            },
+        );
+        let peer_shared = peers::Shared::new(
+            &config,
+            member_state.clone(),
+            observer.clone(),
+            reader.clone(),
+        );
+        let (reads, rounds) = reads::channel();
+        let unflushed_limit_bytes = config.unflushed_limit_bytes;
+        let (leader_lost, election_timeout) =
+            (config.election_timeout * 3 / 2, config.election_timeout);
+        let Running {
+            raft,
+            peers,
+            stop,
+            ends,
+        } = core::start(Core {
+            config: config.clone(),
+            log,
+            machine,
+            queue: queue.clone(),
+            rounds,
+            member_state: member_state.clone(),
+            observer,
+            flusher_thread,
+            wal: wal.clone(),
+            peer_shared,
+            listeners,
+            forwards,
+            reads: reads.clone(),
+            reader: reader.clone(),
+            install_marker,
+        })
+        .await?;
+        let core = Mutex::new(Some((stop, ends)));
+        let flusher = handle;
+        let members = Members::new(raft.clone(), reader.clone(), peers.clone(), &config);
+        let leadership_transfer = LeadershipTransfer::new(raft.clone(), &config);
+        let member = Inner {
+            queue,
+            member_state,
+            raft,
+            reads,
+            flusher,
+            wal,
+            store,
+            unflushed_limit_bytes,
+            members,
+            leadership_transfer,
+            leader_lost,
+            election_timeout,
+            identity,
+            peers,
+            core,
+            _data_dir: data_dir,
+        };
+        Ok((Self(Arc::new(member)), reader))
+    }
+}

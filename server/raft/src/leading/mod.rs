@@ -1,0 +1,7 @@
+//! Who leads: following the elections, and what a leader does to keep, give up or move its role.
+
+pub(crate) mod heartbeats;
+pub(crate) mod leadership;
+pub(crate) mod placement;
+pub(crate) mod step_down;
+pub(crate) mod transfer;

@@ -1,0 +1,99 @@
+//! Moves the leadership to a member that reaches more members than the leader does.
+//!
+//! If the link between the leader and one follower fails, the leader keeps its quorum and the other members refuse an election.
+//! That follower would serve nothing, although it can talk with a majority.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use keystead_proto::peer::{Nothing, answer, ask};
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::time::{sleep, timeout};
+
+use crate::config::Config;
+use crate::leading::transfer::LeadershipTransfer;
+use crate::peers::Peers;
+use crate::raft_handle::Raft;
+
+/// A voter must reach more members in this many checks in a row, two for each election timeout. The leader notices a failed member
+/// first, because followers ping it only once in an election timeout.
+const CHECKS: u32 = 5;
+
+/// Looks for a better leader while this member leads.
+pub(crate) struct LeaderPlacement {
+    raft: Raft,
+    peers: Peers,
+    transfer: LeadershipTransfer,
+    interval: Duration,
+}
+
+impl LeaderPlacement {
+    pub(crate) fn new(raft: Raft, peers: Peers, config: &Config) -> Self {
+        Self {
+            transfer: LeadershipTransfer::new(raft.clone(), config),
+            raft,
+            peers,
+            interval: config.election_timeout / 2,
+        }
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn run(self) {
+        let mut checks = 0;
+        loop {
+            sleep(self.interval).await;
+            let better = self.better_leader().await;
+            checks = if better.is_some() { checks + 1 } else { 0 };
+            if let Some(better) = better.filter(|_| checks >= CHECKS) {
+                let to = format!("{better:016x}");
+                tracing::warn!(
+                    to,
+                    "another member reaches members that this leader does not"
+                );
+                if let Err(reason) = self.transfer.to(better).await {
+                    tracing::warn!(to, %reason, "could not transfer the leadership");
+                }
+                checks = 0;
+            }
+        }
+    }
+
+    /// The voter that reaches the most members, among those that reach all that this leader reaches and more.
+    async fn better_leader(&self) -> Option<u64> {
+        let (me, membership) = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let leads = metrics.state.is_leader();
+            leads.then(|| (metrics.id, metrics.membership_config.clone()))?
+        };
+        let membership = membership.membership();
+        let members: BTreeSet<u64> = membership.nodes().map(|(id, _)| *id).collect();
+        let reach = |member: u64, connected: Vec<u64>| -> BTreeSet<u64> {
+            let reached = connected.into_iter().chain([member]);
+            reached.filter(|id| members.contains(id)).collect()
+        };
+        let own = reach(me, self.peers.connected());
+        if own == members {
+            return None;
+        }
+        let voters = membership.voter_ids();
+        let others = voters.filter(|id| *id != me && own.contains(id));
+        let answers = join_all(others.map(|voter| self.ask_for_connections(voter))).await;
+        let reaches = answers.into_iter().flatten();
+        reaches
+            .map(|(voter, connected)| (voter, reach(voter, connected)))
+            .filter(|(_, reached)| reached.is_superset(&own) && *reached != own)
+            .max_by_key(|(_, reached)| reached.len())
+            .map(|(voter, _)| voter)
+    }
+
+    async fn ask_for_connections(&self, voter: u64) -> Option<(u64, Vec<u64>)> {
+        let connections = self.peers.connections(voter);
+        let ping = connections.calls.call(ask::What::Ping(Nothing {}));
+        match timeout(self.interval, ping).await {
+            Ok(Ok(answer::What::Ping(pong))) => Some((voter, pong.connected)),
+            _ => None,
+        }
+    }
+}

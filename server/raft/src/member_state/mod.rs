@@ -1,0 +1,164 @@
+//! This member's state for all threads: what it has applied, whether it leads, and how much waits for a flush. Reading it
+//! does not involve the core thread.
+//!
+//! Written by the log storage, the state machine, the flusher and the leadership task; read by `Consensus`.
+
+mod peer_urls;
+mod suspend;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use keystead_storage::{Position, position_after};
+use openraft::{Instant as _, RaftMetrics, ServerState};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::metrics::Metrics;
+use crate::types::type_config::{LogId, Membership, TypeConfig};
+use peer_urls::PeerUrls;
+use suspend::SuspendDetector;
+
+/// The state that all threads share; see the module's documentation.
+pub(crate) struct MemberState {
+    member_id: u64,
+    applied: AtomicU64,
+    /// The term of the last applied entry.
+    applied_term: AtomicU64,
+    /// Whether this member leads and has applied everything from earlier terms.
+    leading: AtomicBool,
+    /// Whether this member is the only voter.
+    lone_voter: AtomicBool,
+    /// Whether this member is a learner.
+    learner: AtomicBool,
+    unflushed_bytes: AtomicU64,
+    pub(crate) suspends: SuspendDetector,
+    begun: Instant,
+    /// When this member last heard from the leader that it follows, in milliseconds after `begun`. Zero means never.
+    heard_leader: AtomicU64,
+    /// The peer URLs of all members.
+    pub(crate) addresses: PeerUrls,
+    /// Notified when an entry was applied. One task waits for it.
+    pub(crate) applied_more: Notify,
+    /// Notified when an entry of a new term was applied.
+    pub(crate) term_applied: Notify,
+    pub(crate) metrics: Metrics,
+}
+
+impl MemberState {
+    pub(crate) fn of(member_id: u64) -> Self {
+        Self {
+            member_id,
+            applied: AtomicU64::new(0),
+            applied_term: AtomicU64::new(0),
+            leading: AtomicBool::new(false),
+            lone_voter: AtomicBool::new(false),
+            learner: AtomicBool::new(false),
+            unflushed_bytes: AtomicU64::new(0),
+            suspends: SuspendDetector::new(),
+            begun: Instant::now(),
+            heard_leader: AtomicU64::new(0),
+            addresses: PeerUrls::default(),
+            applied_more: Notify::new(),
+            term_applied: Notify::new(),
+            metrics: Metrics::default(),
+        }
+    }
+
+    pub(crate) fn set_applied(&self, last: &LogId) {
+        self.applied
+            .store(position_after(last.index), Ordering::Release);
+        self.applied_more.notify_one();
+        if self
+            .applied_term
+            .swap(last.leader_id.term, Ordering::AcqRel)
+            != last.leader_id.term
+        {
+            self.term_applied.notify_one();
+        }
+    }
+
+    pub(crate) fn applied(&self) -> Position {
+        self.applied.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn applied_term(&self) -> u64 {
+        self.applied_term.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_leading(&self, leading: bool) {
+        self.leading.store(leading, Ordering::Release);
+    }
+
+    /// Records the membership in force. In Raft a membership is in force as soon as it is in the log.
+    pub(crate) fn set_membership(&self, membership: &Membership) {
+        let mut voters = membership.voter_ids();
+        let lone = voters.next() == Some(self.member_id) && voters.next().is_none();
+        self.lone_voter.store(lone, Ordering::Release);
+        self.take_back_membership(membership);
+    }
+
+    /// Records the earlier membership that is in force again after a later one was truncated. This never makes the member
+    /// the lone voter.
+    pub(crate) fn take_back_membership(&self, membership: &Membership) {
+        let learner = membership
+            .learner_ids()
+            .any(|learner| learner == self.member_id);
+        self.learner.store(learner, Ordering::Release);
+        self.addresses.learn(membership);
+    }
+
+    /// Called when the end of the log is truncated: the latest membership may be gone, and openraft reports the one in force
+    /// later. Until then the member does not count as the lone voter. A lone voter that leads never truncates its log.
+    pub(crate) fn doubt_membership(&self) {
+        self.lone_voter.store(false, Ordering::Release);
+    }
+
+    pub(crate) fn is_learner(&self) -> bool {
+        self.learner.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_lone_voter(&self) -> bool {
+        self.lone_voter.load(Ordering::Acquire)
+    }
+
+    /// Whether the applied state is current without asking another member: no other member can lead, and nothing that was
+    /// acknowledged in an earlier term is missing. (An entry is applied here before it is acknowledged.)
+    pub(crate) fn reads_are_current(&self) -> bool {
+        self.is_lone_voter() && self.leading.load(Ordering::Acquire)
+    }
+
+    /// Records a message from the leader that this member follows.
+    pub(crate) fn heard_leader(&self) {
+        let now = self.begun.elapsed().as_millis() as u64;
+        self.heard_leader.store(now.max(1), Ordering::Relaxed);
+    }
+
+    /// The time since the last message from a leader; `None` if there never was one.
+    pub(crate) fn leader_silence(&self) -> Option<Duration> {
+        match self.heard_leader.load(Ordering::Relaxed) {
+            0 => None,
+            heard => Some(
+                self.begun
+                    .elapsed()
+                    .saturating_sub(Duration::from_millis(heard)),
+            ),
+        }
+    }
+
+    /// Whether this member leads and no other can: a quorum acknowledged its leadership less than an election `timeout` ago.
+    pub(crate) fn leads(&self, metrics: &RaftMetrics<TypeConfig>, timeout: Duration) -> bool {
+        let acknowledged = metrics.last_quorum_acked.map(|at| at.elapsed());
+        metrics.state == ServerState::Leader
+            && (self.is_lone_voter()
+                || acknowledged.is_some_and(|it| it < timeout && it < self.suspends.awake()))
+    }
+
+    pub(crate) fn set_unflushed_bytes(&self, bytes: u64) {
+        self.unflushed_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        self.unflushed_bytes.load(Ordering::Relaxed)
+    }
+}

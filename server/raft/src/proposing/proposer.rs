@@ -1,0 +1,434 @@
+//! Combines queued proposals into log entries. Each entry holds what arrived while the previous one was being synced.
+//!
+//! `Consensus::propose` queues requests from any thread, and one task on the core thread takes them out. If no entry is in
+//! flight, it proposes at once. If another member leads, the requests are forwarded to it; without a leader they stay in the
+//! queue. They also wait there while the flusher is behind (`urgency.rs`).
+//! A request is proposed again only if it certainly did not enter any log. Otherwise its `Replies` report the result, which
+//! may be unknown.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use keystead_proto::peer::{self, Reason, answer, ask};
+use keystead_state::{Outcome, Refusal};
+use openraft::errors::ClientWriteError;
+use openraft::raft::ClientWriteResult;
+use parking_lot::Mutex;
+use prost::Message as _;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use crate::applying::forwarded_writes::ForwardedWrites;
+use crate::applying::replies::Replies;
+use crate::callbacks::ReplySink;
+use crate::leading::leadership::{Leader, Leadership};
+use crate::member_state::MemberState;
+use crate::peers::{ConnectionError, Peers};
+use crate::proposing::queue::{Batch, EntryDraft, ProposalQueue, oldest};
+use crate::proposing::urgency::Urgency;
+use crate::raft_handle::Raft;
+use crate::task::spawn;
+use crate::types::encoding;
+use crate::types::type_config::{Callback, InFlightPermit, Proposal, TypeConfig};
+
+/// Unanswered messages to the leader. With two, one can be processed while the next is collected. One more is allowed without
+/// bulk, which may be waiting for the leader's flusher.
+const MAX_FORWARDS: usize = 2;
+/// The pause after the leader could not be reached or refused an entry.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often to check the flusher while requests wait for it.
+const BACKLOG_STEP: Duration = Duration::from_millis(5);
+/// The precision of proposal deadlines.
+const DEADLINE_STEP: Duration = Duration::from_millis(250);
+
+/// The task that proposes or forwards what is queued.
+pub(crate) struct Proposer {
+    queue: Arc<ProposalQueue>,
+    raft: Raft,
+    peers: Peers,
+    forwards: Arc<ForwardedWrites>,
+    leading: watch::Receiver<Leadership>,
+    /// Unanswered entries and forwarded messages, oldest first.
+    proposed: VecDeque<Proposed>,
+    /// Their payload bytes, which will soon wait for a flush.
+    proposed_bytes: u64,
+    member_state: Arc<MemberState>,
+    unflushed_limit_bytes: u64,
+    returned: mpsc::UnboundedReceiver<Returned>,
+    returns: mpsc::UnboundedSender<Returned>,
+    /// The number of forwarded messages without an answer.
+    forwards_in_flight: usize,
+    leader: Leader,
+    /// When this member last learned of a new leader.
+    elected: Option<Instant>,
+    /// When a forwarded message last failed with its connection.
+    disconnected: Option<Instant>,
+    /// Nothing is proposed or forwarded before this time.
+    paused_until: Option<Instant>,
+}
+
+/// An entry or a forwarded message.
+struct Proposed {
+    /// When its oldest request was queued.
+    since: Instant,
+    bytes: u64,
+    replies: Weak<Replies>,
+}
+
+/// The end of an attempt. There is at most one for each entry or message.
+enum Returned {
+    /// The leader answered a forwarded message, or the connection failed.
+    Message {
+        number: u64,
+        batches: Vec<Batch>,
+        answer: Result<answer::What, ConnectionError>,
+    },
+    /// openraft refused an entry before appending it.
+    Entry {
+        since: Instant,
+        replies: Arc<Replies>,
+        stored: Bytes,
+        term_bound: Vec<usize>,
+    },
+}
+
+impl Proposer {
+    pub(crate) fn new(
+        queue: Arc<ProposalQueue>,
+        raft: Raft,
+        peers: Peers,
+        forwards: Arc<ForwardedWrites>,
+        leading: watch::Receiver<Leadership>,
+        member_state: Arc<MemberState>,
+        unflushed_limit_bytes: u64,
+    ) -> Self {
+        let (returns, returned) = mpsc::unbounded_channel();
+        Self {
+            queue,
+            raft,
+            peers,
+            forwards,
+            leading,
+            proposed: VecDeque::new(),
+            proposed_bytes: 0,
+            member_state,
+            unflushed_limit_bytes,
+            returned,
+            returns,
+            forwards_in_flight: 0,
+            leader: Leader::Unknown,
+            elected: None,
+            disconnected: None,
+            paused_until: None,
+        }
+    }
+
+    /// Runs until the queue is closed and every request was answered.
+    pub(crate) async fn run(mut self) {
+        let mut deadlines = tokio::time::interval(DEADLINE_STEP);
+        deadlines.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let queue = self.queue.clone();
+        let (mut leading_gone, mut waits_for_flush) = (false, false);
+        while !self.is_done() {
+            let next_check = waits_for_flush.then(|| Instant::now() + BACKLOG_STEP);
+            let resume_at = self.paused_until.or(next_check);
+            let resumed = async {
+                match resume_at {
+                    Some(until) => tokio::time::sleep_until(until).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                () = queue.wake.notified() => {}
+                changed = self.leading.changed(), if !leading_gone => {
+                    leading_gone = changed.is_err();
+                    self.take_leading();
+                }
+                Some(returned) = self.returned.recv() => self.take_returned(returned),
+                () = resumed => self.paused_until = None,
+                _ = deadlines.tick() => self.expire(Instant::now()),
+            }
+            waits_for_flush = self.pass_on().await;
+        }
+    }
+
+    fn take_leading(&mut self) {
+        let now = *self.leading.borrow();
+        self.forwards.term_applied(now.applied_term);
+        if std::mem::replace(&mut self.leader, now.leader) != now.leader
+            && now.leader != Leader::Unknown
+        {
+            self.elected = Some(Instant::now());
+        }
+    }
+
+    /// Proposes the queued requests if this member leads, or forwards them to the leader. Returns whether some wait for the
+    /// flusher.
+    async fn pass_on(&mut self) -> bool {
+        let leader = self.leading.borrow().leader;
+        while self.paused_until.is_none() {
+            let least = self.least_urgency();
+            match leader {
+                Leader::Me { term } => {
+                    if let Some((draft, permit)) = self.queue.take(term, least) {
+                        self.propose(term, draft, permit).await;
+                        continue;
+                    }
+                }
+                Leader::Other { id, term } => {
+                    if let Some(batches) = self.next_forward(least) {
+                        self.forward(id, term, batches);
+                        continue;
+                    }
+                }
+                Leader::Unknown => break,
+            }
+            return least > Urgency::Bulk && !self.queue.is_empty();
+        }
+        false
+    }
+
+    fn least_urgency(&mut self) -> Urgency {
+        self.forget_answered();
+        let unflushed = self.member_state.unflushed_bytes() + self.proposed_bytes;
+        Urgency::least_admitted(unflushed, self.unflushed_limit_bytes)
+    }
+
+    fn next_forward(&self, least: Urgency) -> Option<Vec<Batch>> {
+        match self.forwards_in_flight {
+            ..MAX_FORWARDS => self.queue.take_forward(least),
+            MAX_FORWARDS => self.queue.take_forward(least.max(Urgency::Normal)),
+            _ => None,
+        }
+    }
+
+    fn note_proposed(&mut self, since: Instant, bytes: usize, replies: &Arc<Replies>) {
+        self.proposed_bytes += bytes as u64;
+        self.proposed.push_back(Proposed {
+            since,
+            bytes: bytes as u64,
+            replies: Arc::downgrade(replies),
+        });
+    }
+
+    fn forward(&mut self, leader: u64, term: u64, batches: Vec<Batch>) {
+        let replies = Replies::to(batches.iter().map(Batch::waiters).collect());
+        let bytes = batches.iter().map(Batch::bytes).sum();
+        self.note_proposed(oldest(&batches), bytes, &replies);
+        let (number, over) = self.forwards.begin(term, replies);
+        let records = batches.iter().flat_map(|batch| &batch.requests);
+        let what = ask::What::Forward(peer::Forward {
+            term,
+            origin: self.forwards.sender(),
+            number,
+            records: records
+                .map(|(_, record)| record.encode_to_vec().into())
+                .collect(),
+        });
+        let (connections, returns) = (self.peers.connections(leader), self.returns.clone());
+        self.forwards_in_flight += 1;
+        spawn(async move {
+            let answer = tokio::select! {
+                biased;
+                answer = connections.calls.call(what) => answer,
+                // This member already applied the batch, so the leader's answer is not needed.
+                _ = over => Ok(answer::What::Taken(peer::Nothing {})),
+            };
+            // The proposer may have ended because the member is stopping.
+            drop(returns.send(Returned::Message {
+                number,
+                batches,
+                answer,
+            }));
+        });
+    }
+
+    fn take_returned(&mut self, returned: Returned) {
+        match returned {
+            Returned::Message {
+                number,
+                batches,
+                answer,
+            } => self.take_message(number, batches, answer),
+            Returned::Entry {
+                since,
+                replies,
+                stored,
+                term_bound,
+            } => self.take_entry(since, &replies, stored, &term_bound),
+        }
+    }
+
+    /// Handles an entry that is in no log. Requests that any leader may propose return to the queue; the others are refused.
+    fn take_entry(
+        &mut self,
+        since: Instant,
+        replies: &Replies,
+        stored: Bytes,
+        term_bound: &[usize],
+    ) {
+        let Ok(entry) = encoding::entry(stored) else {
+            return replies.refuse(&Refusal::NoLeader);
+        };
+        let mut records = entry.records.into_iter();
+        let (mut place, mut batches) = (0, Vec::new());
+        for waiters in replies.take() {
+            let count = waiters.tokens.len();
+            let records = records.by_ref().take(count).collect();
+            if term_bound.contains(&place) {
+                waiters.refuse(&Refusal::NoLeader);
+            } else {
+                batches.push(Batch::requeued(since, waiters, records));
+            }
+            place += count;
+        }
+        self.queue.put_back(batches);
+        self.paused_until = Some(Instant::now() + RETRY_PAUSE);
+    }
+
+    fn take_message(
+        &mut self,
+        number: u64,
+        batches: Vec<Batch>,
+        answer: Result<answer::What, ConnectionError>,
+    ) {
+        self.forwards_in_flight -= 1;
+        if answer.is_err() {
+            self.disconnected = Some(Instant::now());
+        }
+        let nowhere = match answer {
+            Err(ConnectionError::Lost(_)) if failpoint!(ForwardLost) => None,
+            // The batch may be in the leader's log. This member learns its result when it applies the entry, or when a later
+            // term begins.
+            Ok(answer::What::Taken(_)) | Err(ConnectionError::Lost(_)) => return,
+            Ok(answer::What::Refused(refused)) => match refused.reason() {
+                // Only a leader of an earlier release refuses writes while it is busy.
+                Reason::NotLeader | Reason::TooMany => None,
+                Reason::NotUnderstood => Some(Refusal::NotUnderstood(refused.text.into())),
+                _ => return,
+            },
+            Ok(_) => return,
+            Err(ConnectionError::NotSent(_)) => None,
+        };
+        let Some(replies) = self.forwards.take_back(number) else {
+            return;
+        };
+        if let Some(refusal) = nowhere {
+            replies.refuse(&refusal);
+        } else if !replies.are_delivered() {
+            replies.take();
+            self.queue.put_back(batches);
+            self.paused_until = Some(Instant::now() + RETRY_PAUSE);
+        }
+    }
+
+    fn is_done(&mut self) -> bool {
+        self.forget_answered();
+        self.queue.is_done() && self.forwards_in_flight == 0 && self.proposed.is_empty()
+    }
+
+    async fn propose(&mut self, term: u64, draft: EntryDraft, permit: InFlightPermit) {
+        let EntryDraft {
+            since,
+            records,
+            origins,
+            waiters,
+            term_bound,
+        } = draft;
+        let replies = Replies::to(waiters);
+        let stored = encoding::command(records, origins);
+        self.note_proposed(since, stored.len(), &replies);
+        let proposal = Proposal {
+            stored: stored.clone(),
+            permit: Some(permit),
+        };
+        let returns = self.returns.clone();
+        let callback = Callback::new(move |result: ClientWriteResult<TypeConfig>| match result {
+            Ok(applied) => replies.deliver(applied.data),
+            Err(ClientWriteError::ForwardToLeader(_)) => {
+                // If the proposer has ended, dropping the message answers the waiters.
+                drop(returns.send(Returned::Entry {
+                    since,
+                    replies,
+                    stored,
+                    term_bound,
+                }));
+            }
+            // The next leader may still commit it.
+            Err(_) => replies.refuse(&Refusal::LeaderChanged),
+        });
+        let write = self.raft.write(proposal).with_leader(term);
+        // An error means that the core has ended. It dropped the callback, which answered the waiters.
+        if let Err(ended) = write.responder(callback).await {
+            tracing::debug!(%ended, "could not propose an entry: the core has ended");
+        }
+    }
+
+    fn forget_answered(&mut self) {
+        while let Some(first) = self.proposed.front()
+            && first
+                .replies
+                .upgrade()
+                .is_none_or(|replies| replies.are_delivered())
+        {
+            self.proposed_bytes -= first.bytes;
+            self.proposed.pop_front();
+        }
+    }
+
+    fn expire(&mut self, now: Instant) {
+        self.forget_answered();
+        self.forwards.forget_answered();
+        let refusal = |since: Instant| match (self.elected, self.disconnected) {
+            (Some(elected), _) if elected > since => Refusal::LeaderLost,
+            (_, Some(disconnected)) if disconnected > since => Refusal::ConnectionLost,
+            _ => Refusal::Timeout,
+        };
+        for (since, waiters) in self.queue.take_overdue(now) {
+            waiters.refuse(&refusal(since));
+        }
+        for Proposed { since, replies, .. } in &self.proposed {
+            if now.duration_since(*since) > self.queue.deadline
+                && let Some(replies) = replies.upgrade()
+            {
+                replies.refuse(&refusal(*since));
+            }
+        }
+    }
+}
+
+/// Receives the result of a batch that another member forwarded. It only reports whether the batch may be in the log: the
+/// other member gets the results from its own log.
+pub(crate) struct ForwardSink(Mutex<Option<oneshot::Sender<ForwardAnswer>>>);
+
+/// The leader's answer to a forwarded batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ForwardAnswer {
+    /// The batch may be in the log.
+    Accepted,
+    /// The batch is in no log, because this member does not lead in its term.
+    NotLeader,
+}
+
+impl ForwardSink {
+    pub(crate) fn new() -> (Arc<Self>, oneshot::Receiver<ForwardAnswer>) {
+        let (answer, answered) = oneshot::channel();
+        (Arc::new(Self(Mutex::new(Some(answer)))), answered)
+    }
+}
+
+impl ReplySink for ForwardSink {
+    fn deliver(&self, replies: Vec<(u64, Outcome)>) {
+        let Some(answer) = self.0.lock().take() else {
+            return;
+        };
+        let said = match replies.first() {
+            Some((_, Err(Refusal::NoLeader))) => ForwardAnswer::NotLeader,
+            _ => ForwardAnswer::Accepted,
+        };
+        // The connection may be gone.
+        answer.send(said).ok();
+    }
+}

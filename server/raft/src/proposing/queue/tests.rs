@@ -1,0 +1,178 @@
+use futures::FutureExt as _;
+use keystead_proto::internal::RecordKind;
+use keystead_state::Outcome;
+
+use super::*;
+use crate::applying::replies::Replies;
+
+#[derive(Default)]
+struct RecordingSink(Mutex<Vec<(u64, Outcome)>>);
+
+impl ReplySink for RecordingSink {
+    fn deliver(&self, replies: Vec<(u64, Outcome)>) {
+        self.0.lock().extend(replies);
+    }
+}
+
+fn record(size: usize) -> Record {
+    Record {
+        kind: RecordKind::Put.into(),
+        payload: vec![0; size].into(),
+        ..Default::default()
+    }
+}
+
+fn sizes(queue: &Arc<ProposalQueue>) -> Option<Vec<usize>> {
+    let (draft, _) = queue.take(1, Urgency::Bulk)?;
+    Some(
+        draft
+            .records
+            .iter()
+            .map(|record| record.payload.len())
+            .collect(),
+    )
+}
+
+#[test]
+fn an_entry_is_limited_by_requests_and_bytes_and_a_large_request_gets_its_own() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let sink: Arc<dyn ReplySink> = Arc::new(RecordingSink::default());
+    let large = ENTRY_BYTES + 1;
+    let push = |requests| queue.push(&sink, requests);
+    push((0..600).map(|token| (token, record(1))).collect());
+    push(vec![
+        (600, record(large)),
+        (601, record(large)),
+        (602, record(2)),
+    ]);
+    push(vec![(603, record(ENTRY_BYTES - 2)), (604, record(1))]);
+    let expected = [
+        vec![1; 512],
+        vec![1; 88],
+        vec![large],
+        vec![large],
+        vec![2, ENTRY_BYTES - 2],
+        vec![1],
+    ];
+    for entry in expected {
+        assert_eq!(sizes(&queue), Some(entry));
+    }
+    assert_eq!(sizes(&queue), None);
+    let (requests, bytes) = queue.depth();
+    assert_eq!(
+        (requests.depth, bytes.depth, queue.is_empty()),
+        (0, 0, true)
+    );
+}
+
+#[test]
+fn the_next_entry_waits_until_the_last_permit_is_dropped() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let sink: Arc<dyn ReplySink> = Arc::new(RecordingSink::default());
+    queue.push(&sink, vec![(0, record(1))]);
+    let (_, permit) = queue.take(1, Urgency::Bulk).unwrap();
+    queue.push(&sink, vec![(1, record(2))]);
+    let copy = permit.clone();
+    drop(permit);
+    assert_eq!(sizes(&queue), None);
+    drop(copy);
+    assert_eq!(sizes(&queue), Some(vec![2]));
+}
+
+#[test]
+fn a_leaders_own_requests_are_proposed_in_its_term_or_refused() {
+    for (term, refused) in [(3, false), (4, true)] {
+        let queue = ProposalQueue::new(Duration::from_secs(1));
+        let told = Arc::new(RecordingSink::default());
+        let sink: Arc<dyn ReplySink> = told.clone();
+        queue.push_in_term(&sink, vec![(7, record(1))], 3);
+        assert_eq!(
+            queue.take(term, Urgency::Bulk).is_none(),
+            refused,
+            "term {term}"
+        );
+        let refusals = if refused {
+            vec![(7, Err(Refusal::NoLeader))]
+        } else {
+            vec![]
+        };
+        assert_eq!(*told.0.lock(), refusals, "term {term}");
+    }
+}
+
+#[test]
+fn overdue_dropped_and_late_requests_are_refused() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let told = Arc::new(RecordingSink::default());
+    let sink: Arc<dyn ReplySink> = told.clone();
+    queue.push(&sink, vec![(7, record(1)), (8, record(1))]);
+    assert!(queue.take_overdue(Instant::now()).is_empty());
+    for (_, waiters) in queue.take_overdue(Instant::now() + Duration::from_secs(2)) {
+        waiters.refuse(&Refusal::Timeout);
+    }
+    queue.push(&sink, vec![(9, record(1))]);
+    let (draft, _) = queue.take(1, Urgency::Bulk).unwrap();
+    drop(Replies::to(draft.waiters));
+    queue.close();
+    queue.push(&sink, vec![(10, record(1))]);
+    let expected = [
+        (7, Err(Refusal::Timeout)),
+        (8, Err(Refusal::Timeout)),
+        (9, Err(Refusal::Stopped)),
+        (10, Err(Refusal::Stopped)),
+    ];
+    assert_eq!(*told.0.lock(), expected);
+}
+
+fn deletion(size: usize) -> Record {
+    Record {
+        kind: RecordKind::DeleteRange.into(),
+        ..record(size)
+    }
+}
+
+#[test]
+fn a_queue_that_is_full_of_puts_refuses_nothing_and_has_room_for_deletions() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let told = Arc::new(RecordingSink::default());
+    let sink: Arc<dyn ReplySink> = told.clone();
+    queue.push(&sink, vec![(1, record(WAITING_BYTES))]);
+    queue.push(&sink, vec![(2, record(1))]);
+    assert!(told.0.lock().is_empty());
+    assert!(queue.has_room(Urgency::Normal));
+    let mut room = std::pin::pin!(queue.room(Urgency::Bulk));
+    assert_eq!(room.as_mut().now_or_never(), None);
+    assert_eq!(sizes(&queue), Some(vec![WAITING_BYTES]));
+    assert_eq!(room.now_or_never(), Some(()));
+}
+
+#[test]
+fn urgent_requests_overtake_those_that_wait_but_never_leave_their_forwarded_batch() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let sink: Arc<dyn ReplySink> = Arc::new(RecordingSink::default());
+    let own = Record {
+        own: true,
+        ..deletion(3)
+    };
+    queue.push(&sink, vec![(1, record(1)), (2, deletion(2)), (3, own)]);
+    let forwarded = (
+        1,
+        ForwardId {
+            sender: 1,
+            number: 1,
+        },
+    );
+    queue.push_forwarded(sink, vec![record(4), deletion(5)], forwarded);
+    for (least, expected) in [
+        (Urgency::Essential, &[3][..]),
+        (Urgency::Normal, &[2]),
+        (Urgency::Normal, &[]),
+        (Urgency::Bulk, &[1, 4, 5]),
+    ] {
+        let records = queue
+            .take(1, least)
+            .map_or(Vec::new(), |(draft, _)| draft.records);
+        let sizes: Vec<_> = records.iter().map(|record| record.payload.len()).collect();
+        assert_eq!(sizes, expected, "{least:?}");
+    }
+}

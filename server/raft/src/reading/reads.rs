@@ -1,0 +1,322 @@
+//! Linearizable reads in a cluster with more than one voter. Reads are answered in rounds: one round answers all reads that
+//! arrived before it began, and later reads wait for the next round.
+//!
+//! In a round, the leader asks just enough members for a quorum whether their vote is still for it. If one does not answer
+//! in time, openraft sends heartbeats to all members instead. A follower asks the leader for the position that it must have
+//! applied, and this question also confirms the follower's vote. So with three members, no other member is asked. Without a
+//! leader, all reads wait.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use keystead_proto::peer::{ReadIndex, answer, ask};
+use keystead_state::Refusal;
+use keystead_storage::{Position, position_after};
+use openraft::ReadPolicy;
+use openraft::errors::RaftError;
+use openraft::raft::linearizable_read::LinearizerOption;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use crate::leading::leadership::{Leader, Leadership};
+use crate::log_storage::LogReader;
+use crate::member_state::MemberState;
+use crate::peers::{Peers, translate};
+use crate::raft_handle::Raft;
+use crate::reading::quorum_check::LeaderVote;
+
+/// Reads that may wait for the next round. The channel holds as many again. Further reads are refused.
+const WAITING_READS: usize = 16 << 10;
+/// A warning is logged if a read waits longer for its round, as in etcd.
+const SLOW_READ: Duration = Duration::from_millis(500);
+/// The pause after a failed round.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// A request for a round.
+enum Ask {
+    /// Wait until this member's applied state is current.
+    Barrier(oneshot::Sender<Result<(), Refusal>>),
+    /// Another member asks for the position that it must have applied. Only the leader can answer.
+    Index(oneshot::Sender<Option<Position>>),
+}
+
+/// The handle with which reads ask for a round.
+#[derive(Clone)]
+pub(crate) struct Reads(mpsc::Sender<Ask>);
+
+/// The task that runs the rounds on the core thread.
+pub(crate) struct ReadRounds(mpsc::Receiver<Ask>);
+
+pub(crate) fn channel() -> (Reads, ReadRounds) {
+    let (asking, asked) = mpsc::channel(WAITING_READS);
+    (Reads(asking), ReadRounds(asked))
+}
+
+impl Reads {
+    /// Returns once everything that any member acknowledged before the call is applied here.
+    pub(crate) async fn barrier(&self) -> Result<(), Refusal> {
+        let (answer, answered) = oneshot::channel();
+        self.ask(Ask::Barrier(answer))?;
+        answered.await.unwrap_or(Err(Refusal::Stopped))
+    }
+
+    /// Returns the position that a member must have applied before it answers a read that starts now; `None` if this member
+    /// does not lead.
+    pub(crate) async fn index(&self) -> Result<Option<Position>, Refusal> {
+        let (answer, answered) = oneshot::channel();
+        self.ask(Ask::Index(answer))?;
+        Ok(answered.await.unwrap_or(None))
+    }
+
+    fn ask(&self, ask: Ask) -> Result<(), Refusal> {
+        self.0.try_send(ask).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => Refusal::TooManyRequests,
+            mpsc::error::TrySendError::Closed(_) => Refusal::Stopped,
+        })
+    }
+}
+
+/// What the rounds need from other parts of the member.
+pub(crate) struct ReadContext {
+    pub(crate) raft: Raft,
+    pub(crate) log: LogReader,
+    pub(crate) peers: Peers,
+    pub(crate) leading: watch::Receiver<Leadership>,
+    pub(crate) member_state: Arc<MemberState>,
+    /// This member's id.
+    pub(crate) me: u64,
+    /// Which of the other voters to ask first. It changes after a failed round, so that members that do not answer are
+    /// avoided.
+    pub(crate) first_asked: Arc<AtomicUsize>,
+    /// How long to wait for the voters' answers before openraft sends heartbeats.
+    pub(crate) answer_limit: Duration,
+    /// Reads that wait longer are refused.
+    pub(crate) deadline: Duration,
+    /// How long the leader waits for a quorum in one round.
+    pub(crate) patience: Duration,
+}
+
+/// A running round. Its result is a position, or `None` if it failed.
+type Round = Pin<Box<dyn Future<Output = Option<Position>> + Send>>;
+
+/// Waiting requests, each with the time of its arrival.
+type Waiting = Vec<(Instant, Ask)>;
+
+impl ReadRounds {
+    /// Runs until the last [`Reads`] handle is dropped.
+    pub(crate) async fn run(mut self, context: ReadContext) {
+        let mut next: Waiting = Vec::new();
+        let mut asked: Waiting = Vec::new();
+        let mut round: Option<Round> = None;
+        // Reads whose round succeeded, by the position that must be applied before they are answered.
+        let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
+        let mut retry_at = None;
+        let mut overdue = tokio::time::interval(context.patience);
+        loop {
+            if round.is_none() && retry_at.is_none() && !next.is_empty() {
+                // Reads that are still in the channel would need a round of their own.
+                while next.len() < WAITING_READS
+                    && let Ok(ask) = self.0.try_recv()
+                {
+                    next.push((Instant::now(), ask));
+                }
+                asked = std::mem::take(&mut next);
+                if !matches!(context.leading.borrow().leader, Leader::Me { .. }) {
+                    asked = answer_members(asked, None);
+                }
+                round = Some(context.round());
+            }
+            tokio::select! {
+                ask = self.0.recv(), if next.len() < WAITING_READS => match ask {
+                    Some(ask) if round.is_some() && failpoint!(ReuseReadIndex) => {
+                        asked.push((Instant::now(), ask));
+                    }
+                    Some(ask) => next.push((Instant::now(), ask)),
+                    None => return,
+                },
+                position = async {
+                    match &mut round {
+                        Some(round) => round.await,
+                        None => std::future::pending().await,
+                    }
+                } => {
+                    round = None;
+                    let over = std::mem::take(&mut asked);
+                    match position {
+                        Some(position) => {
+                            let left = answer_members(over, Some(position));
+                            ready.entry(position).or_default().extend(left);
+                        }
+                        None => {
+                            context.member_state.metrics.failed_read_indexes.add(1);
+                            let mut left = answer_members(over, None);
+                            left.append(&mut next);
+                            next = left;
+                            // While every round fails, these reads are only in `next`, so their deadline must be checked
+                            // here.
+                            refuse_overdue(&mut next, Instant::now(), context.deadline);
+                            retry_at = Some(Instant::now() + RETRY);
+                        }
+                    }
+                }
+                () = context.member_state.applied_more.notified(), if !ready.is_empty() => {}
+                () = async {
+                    match retry_at {
+                        Some(until) => tokio::time::sleep_until(until).await,
+                        None => std::future::pending().await,
+                    }
+                } => retry_at = None,
+                now = overdue.tick() => {
+                    let slow = |(since, _): &&(Instant, Ask)| now.saturating_duration_since(*since) > SLOW_READ;
+                    let waiting = next.iter().chain(&asked).filter(slow).count() as u64;
+                    if waiting > 0 {
+                        context.member_state.metrics.slow_read_indexes.add(waiting);
+                        tracing::warn!(
+                            waiting,
+                            "retry-timeout" = ?SLOW_READ,
+                            "waiting for ReadIndex response took too long, retrying"
+                        );
+                    }
+                    refuse_overdue(&mut next, now, context.deadline);
+                    for waiting in ready.values_mut() {
+                        refuse_overdue(waiting, now, context.deadline);
+                    }
+                }
+            }
+            let applied = context.member_state.applied();
+            while let Some(entry) = ready.first_entry()
+                && *entry.key() <= applied
+            {
+                for (_, ask) in entry.remove() {
+                    ask.permit();
+                }
+            }
+        }
+    }
+}
+
+/// Answers the requests of other members and returns the rest.
+fn answer_members(waiting: Waiting, position: Option<Position>) -> Waiting {
+    let mut left = Vec::with_capacity(waiting.len());
+    for (since, ask) in waiting {
+        match ask {
+            // The caller may have stopped waiting. The same holds for the answers below.
+            Ask::Index(answer) => drop(answer.send(position)),
+            Ask::Barrier(_) => left.push((since, ask)),
+        }
+    }
+    left
+}
+
+fn refuse_overdue(waiting: &mut Waiting, now: Instant, deadline: Duration) {
+    let late = waiting.extract_if(.., |(since, ask)| {
+        ask.is_given_up() || now.saturating_duration_since(*since) > deadline
+    });
+    for (_, ask) in late {
+        if let Ask::Barrier(answer) = ask {
+            answer.send(Err(Refusal::Timeout)).ok();
+        }
+    }
+}
+
+impl Ask {
+    fn permit(self) {
+        if let Self::Barrier(answer) = self {
+            answer.send(Ok(())).ok();
+        }
+    }
+
+    fn is_given_up(&self) -> bool {
+        match self {
+            Self::Barrier(answer) => answer.is_closed(),
+            Self::Index(answer) => answer.is_closed(),
+        }
+    }
+}
+
+impl ReadContext {
+    /// Starts a round with the current leader.
+    fn round(&self) -> Round {
+        let (raft, peers, patience) = (self.raft.clone(), self.peers.clone(), self.patience);
+        let leader = self.leading.borrow().leader;
+        match leader {
+            Leader::Me { .. } => {
+                let (me, first) = (self.me, self.first_asked.clone());
+                let answer_limit = self.answer_limit;
+                Box::pin(async move {
+                    let confirmed = confirm_by_votes(&raft, &peers, me, &first);
+                    match tokio::time::timeout(answer_limit, confirmed).await {
+                        Ok(Some(position)) => Some(position),
+                        _ => {
+                            // The next round asks another member first.
+                            first.fetch_add(1, Ordering::Relaxed);
+                            confirm_by_heartbeats(raft, patience).await
+                        }
+                    }
+                })
+            }
+            Leader::Other { id, .. } => {
+                // Reports the saved vote. No candidate can have a newer one, because a member saves its vote before it grants it.
+                let vote = self.log.saved_vote().as_ref().map(translate::vote);
+                Box::pin(async move {
+                    let connections = peers.connections(id);
+                    let call = connections
+                        .calls
+                        .call(ask::What::ReadIndex(ReadIndex { vote }));
+                    match tokio::time::timeout(2 * patience, call).await {
+                        Ok(Ok(answer::What::ReadIndex(position))) => Some(position),
+                        _ => None,
+                    }
+                })
+            }
+            Leader::Unknown => Box::pin(std::future::ready(None)),
+        }
+    }
+}
+
+/// Asks just enough voters for a quorum whether their vote is for this leader, starting at index `first`. Returns the commit
+/// position, or `None` if a voter does not confirm or this member does not lead.
+async fn confirm_by_votes(
+    raft: &Raft,
+    peers: &Peers,
+    me: u64,
+    first: &AtomicUsize,
+) -> Option<Position> {
+    let leader_vote = raft.with_raft_state(LeaderVote::of).await.ok()??;
+    let mut others = leader_vote.others(me);
+    if !others.is_empty() {
+        let first = first.load(Ordering::Relaxed) % others.len();
+        others.rotate_left(first);
+    }
+    let mut needed = vec![me];
+    needed.extend(others);
+    let all = needed.len();
+    let enough = (1..=all).find(|&count| leader_vote.is_confirmed_by(&needed[..count]))?;
+    let mut asked: FuturesUnordered<_> = needed[1..enough]
+        .iter()
+        .map(|&voter| {
+            let connections = peers.connections(voter);
+            let vote = translate::vote(&leader_vote.vote);
+            async move { connections.calls.call(ask::What::Backing(vote)).await }
+        })
+        .collect();
+    while let Some(answer) = asked.next().await {
+        if !matches!(answer, Ok(answer::What::Backed(_))) {
+            return None;
+        }
+    }
+    Some(leader_vote.position)
+}
+
+async fn confirm_by_heartbeats(raft: Raft, patience: Duration) -> Option<Position> {
+    let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(patience);
+    match raft.get_read_linearizer(option).await {
+        Ok(current) => Some(position_after(current.read_log_id().log_id().index)),
+        Err(RaftError::APIError(_) | RaftError::Fatal(_)) => None,
+    }
+}

@@ -1,0 +1,253 @@
+//! Answers the calls of another member: votes, heartbeats, reads, forwarded writes and requests to the leader.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use keystead_proto::peer::{
+    self, Answer, Append, Ask, Ballot, Forward, Hello, Nothing, Pong, ReadIndex, Reason, Refused,
+    Transfer, answer, ask,
+};
+use keystead_state::Format;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::AppendEntriesResponse;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+
+use super::{PeerServer, Reader, disconnected, invalid};
+use crate::peers::{Shared, translate};
+use crate::proposing::proposer::{ForwardAnswer, ForwardSink};
+use crate::proposing::queue::ForwardId;
+use crate::raft_handle::{Raft, member_ids};
+use crate::reading::quorum_check::LeaderVote;
+use crate::task::boxed;
+
+/// Calls of one connection that may be in progress at once.
+const MAX_CALLS: usize = 1024;
+
+pub(super) async fn answer_all(
+    server: Arc<PeerServer>,
+    hello: &Hello,
+    mut frames: Reader,
+    answers: mpsc::Sender<Answer>,
+) -> io::Result<()> {
+    let (from, format) = (hello.from, Format::numbered(hello.newest_format));
+    let mut is_first = true;
+    let room = Arc::new(Semaphore::new(MAX_CALLS));
+    let mut asked = JoinSet::new();
+    loop {
+        let next = tokio::select! {
+            next = frames.next::<Ask>() => next?,
+            () = answers.closed() => return Err(disconnected()),
+        };
+        let Some(Ask { id, what }) = next else {
+            return Ok(());
+        };
+        let what = what.ok_or_else(|| invalid("an empty request"))?;
+        // The removed member learns the reason from the handshake when it dials again.
+        let is_question = matches!(what, ask::What::Ping(_) | ask::What::Ballot(_));
+        if is_question && server.context.reader.was_removed(from) {
+            return Err(disconnected());
+        }
+        if hello.dials_back && (std::mem::take(&mut is_first) || is_question) {
+            server.shared.dial_backs.heard(from, &answers);
+        }
+        while asked.try_join_next().is_some() {}
+        let answering = server.clone();
+        let mut answer = Box::pin(async move { answering.answer(from, format, what).await });
+        if let Some(what) = answer.as_mut().now_or_never() {
+            let what = Some(what);
+            let said = answers.send(Answer { id, what }).await;
+            said.map_err(|_| disconnected())?;
+            continue;
+        }
+        // Only an answer that takes longer needs a task of its own.
+        let permit = room.clone().acquire_owned().await.map_err(invalid)?;
+        let answers = answers.clone();
+        asked.spawn(boxed(async move {
+            let what = Some(answer.await);
+            // The connection may be gone.
+            answers.send(Answer { id, what }).await.ok();
+            drop(permit);
+        }));
+    }
+}
+
+impl PeerServer {
+    /// Answers a call of the member `from`, whose newest format is `format`.
+    async fn answer(&self, from: u64, format: Format, what: ask::What) -> answer::What {
+        let answered = match what {
+            ask::What::Append(append) => self.append(append).await,
+            ask::What::Ballot(ballot) => self.vote(&ballot).await,
+            ask::What::Transfer(transfer) => self.transfer(&transfer).await,
+            ask::What::Ping(_) => Ok(answer::What::Ping(Pong {
+                connected: self.peers.connected(),
+            })),
+            ask::What::ReadIndex(asked) => self.read_index(from, asked).await,
+            ask::What::Backing(vote) => self.confirm_vote(vote),
+            ask::What::Forward(forward) => self.forward(forward, format).await,
+            ask::What::Request(request) => self.request(request).await,
+            ask::What::SnapshotBegin(_)
+            | ask::What::SnapshotRows(_)
+            | ask::What::SnapshotEnd(_)
+            | ask::What::HashAt(_) => Err(unknown("not served on this connection")),
+        };
+        answered.unwrap_or_else(|(reason, text)| {
+            answer::What::Refused(Refused {
+                reason: reason.into(),
+                text,
+            })
+        })
+    }
+
+    /// Handles a heartbeat, or an append on the connection for calls. A heartbeat only asks whether this member accepts the
+    /// leader, so its answer does not wait until earlier entries are on disk.
+    async fn append(&self, append: Append) -> Result<answer::What, (Reason, String)> {
+        let request = translate::parse_append(append).map_err(unknown)?;
+        let (vote, prev) = (request.vote, request.prev_log_id);
+        let is_heartbeat = request.entries.is_empty();
+        let mut appended = pin!(self.context.raft.append_entries(request));
+        let early = match futures::poll!(&mut appended) {
+            std::task::Poll::Ready(done) => Some(done),
+            std::task::Poll::Pending if is_heartbeat => {
+                // Reads the vote after the heartbeat was processed: both pass through openraft's one queue.
+                let accepted = self
+                    .context
+                    .raft
+                    .with_raft_state(move |state| *state.vote_ref() == vote);
+                let accepted = accepted.await.map_err(stopping)?;
+                match appended.as_mut().now_or_never() {
+                    None if accepted => Some(Ok(AppendEntriesResponse::Success)),
+                    done => done,
+                }
+            }
+            std::task::Poll::Pending => None,
+        };
+        let done = match early {
+            Some(done) => done,
+            None => appended.await,
+        };
+        let result = done.map_err(stopping)?.into_stream_result(prev, prev);
+        if result.is_ok() {
+            self.shared.member_state.heard_leader();
+        }
+        Ok(answer::What::Appended(translate::appended(1, &result)))
+    }
+
+    async fn vote(&self, ballot: &Ballot) -> Result<answer::What, (Reason, String)> {
+        let request = translate::parse_ballot(ballot).map_err(unknown)?;
+        let response = match ballot.pre {
+            true => self.context.raft.pre_vote(request).await,
+            false => self.context.raft.vote(request).await,
+        };
+        let response = response.map_err(stopping)?;
+        Ok(answer::What::Polled(translate::polled(&response)))
+    }
+
+    async fn transfer(&self, transfer: &Transfer) -> Result<answer::What, (Reason, String)> {
+        let request = translate::parse_transfer(transfer).map_err(unknown)?;
+        let response = self.context.raft.handle_transfer_leader(request).await;
+        let response = response.map_err(stopping)?;
+        Ok(answer::What::Transferred(translate::transferred(&response)))
+    }
+
+    /// The caller's vote confirms this member's leadership, if both have the same vote.
+    async fn read_index(
+        &self,
+        from: u64,
+        asked: ReadIndex,
+    ) -> Result<answer::What, (Reason, String)> {
+        if asked.vote.is_some() {
+            let vote = translate::parse_vote(asked.vote).map_err(unknown)?;
+            let confirming = [self.shared.me.member_id, from];
+            let leader_vote = self.context.raft.with_raft_state(move |state| {
+                LeaderVote::of(state)
+                    .filter(|led| led.vote == vote && led.is_confirmed_by(&confirming))
+            });
+            if let Some(led) = leader_vote.await.map_err(stopping)? {
+                return Ok(answer::What::ReadIndex(led.position));
+            }
+        }
+        match self.context.reads.index().await {
+            Ok(Some(position)) => Ok(answer::What::ReadIndex(position)),
+            Ok(None) => Err((
+                Reason::NotLeader,
+                "no quorum confirms that this member leads".into(),
+            )),
+            Err(refusal) => Err((Reason::TooMany, refusal.to_string())),
+        }
+    }
+
+    /// Compares with the vote on disk, because this member gives its vote to a candidate only once it is there.
+    fn confirm_vote(&self, vote: peer::Vote) -> Result<answer::What, (Reason, String)> {
+        let vote = translate::parse_vote(Some(vote)).map_err(unknown)?;
+        match self.context.log.saved_vote() == Some(vote) || failpoint!(ConfirmAnyLeader) {
+            true => Ok(answer::What::Backed(Nothing {})),
+            false => Err((
+                Reason::NotLeader,
+                "this member's vote is for another".into(),
+            )),
+        }
+    }
+
+    /// Leadership is checked before and after: the answer may take long, and a leader that was paused may not know yet that
+    /// another one was elected.
+    async fn request(&self, request: Bytes) -> Result<answer::What, (Reason, String)> {
+        let not_led = || (Reason::NotLeader, String::new());
+        if !leads(&self.context.raft, &self.shared) {
+            return Err(not_led());
+        }
+        let answer = self.shared.observer.answer_request(request).await;
+        match answer {
+            Some(answer) if leads(&self.context.raft, &self.shared) => {
+                Ok(answer::What::Response(answer))
+            }
+            _ => Err(not_led()),
+        }
+    }
+
+    async fn forward(
+        &self,
+        forward: Forward,
+        format: Format,
+    ) -> Result<answer::What, (Reason, String)> {
+        let Forward {
+            term,
+            origin: sender,
+            number,
+            records,
+        } = forward;
+        let members = || member_ids(&self.context.raft);
+        let admit = |record| {
+            self.shared
+                .agreement
+                .admit_forwarded(record, format, members)
+        };
+        let records: Result<_, _> = records.into_iter().map(admit).collect();
+        let records = records.map_err(|refusal| (Reason::NotUnderstood, refusal.to_string()))?;
+        let (sink, answered) = ForwardSink::new();
+        let forwarded = (term, ForwardId { sender, number });
+        self.context.queue.push_forwarded(sink, records, forwarded);
+        match answered.await {
+            Ok(ForwardAnswer::NotLeader) => Err((Reason::NotLeader, String::new())),
+            // If the sink was dropped without an answer, the entry may be in the log or not.
+            Ok(ForwardAnswer::Accepted) | Err(_) => Ok(answer::What::Taken(Nothing {})),
+        }
+    }
+}
+
+fn leads(raft: &Raft, shared: &Shared) -> bool {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    shared.member_state.leads(&metrics, shared.timing.election)
+}
+
+fn unknown(error: impl std::fmt::Display) -> (Reason, String) {
+    (Reason::UnknownRequest, error.to_string())
+}
+
+fn stopping(error: impl std::fmt::Display) -> (Reason, String) {
+    (Reason::Stopping, error.to_string())
+}

@@ -1,0 +1,128 @@
+//! Receives the leader's log. Entries go to openraft in order and are acknowledged once they are on disk; one answer covers all
+//! entries that are ready.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::{FutureExt as _, Stream, StreamExt as _};
+use keystead_proto::peer::{Answer, Ask, Pong, answer, ask};
+use openraft::raft::AppendEntriesRequest;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+use super::answers::DEFERRED_ANSWER_DELAY;
+use super::{PeerServer, RETRY_INTERVAL, Reader, disconnected, invalid};
+use crate::peers::translate::{self, AppendResult};
+use crate::task::boxed;
+use crate::types::type_config::TypeConfig;
+
+/// Appends of one session that may wait for openraft. The sender's window limits their bytes.
+const WAITING_APPENDS: usize = 64;
+
+/// A stream of append requests from the leader. A separate task sends the answers.
+struct Session {
+    id: u64,
+    requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
+}
+
+pub(super) async fn receive(
+    server: Arc<PeerServer>,
+    mut frames: Reader,
+    answers: mpsc::Sender<Answer>,
+) -> io::Result<()> {
+    let mut session: Option<Session> = None;
+    let mut answering = JoinSet::new();
+    loop {
+        let next = tokio::select! {
+            next = frames.next::<Ask>() => next?,
+            () = answers.closed() => return Err(disconnected()),
+        };
+        let append = match next {
+            None => return Ok(()),
+            Some(Ask {
+                id,
+                what: Some(ask::What::Append(append)),
+            }) => (id, append),
+            Some(Ask {
+                id,
+                what: Some(ask::What::Ping(_)),
+            }) => {
+                let what = Some(answer::What::Ping(Pong::default()));
+                answers
+                    .send(Answer { id, what })
+                    .await
+                    .map_err(|_| disconnected())?;
+                continue;
+            }
+            Some(_) => return Err(invalid("not a log request on the connection for the log")),
+        };
+        let (id, append) = append;
+        // More entries would not help a store that is behind. Applying never waits for the store.
+        while server.shared.member_state.unflushed_bytes() > server.context.unflushed_limit_bytes {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        let request = translate::parse_append(append).map_err(invalid)?;
+        if session.as_ref().is_none_or(|session| session.id != id) {
+            while answering.try_join_next().is_some() {}
+            let (requests, input) = mpsc::channel(WAITING_APPENDS);
+            let input = futures::stream::unfold(input, |mut input| async move {
+                Some((input.recv().await?, input))
+            });
+            let results = server
+                .context
+                .raft
+                .stream_append(input)
+                .map(|result| result.ok());
+            answering.spawn(boxed(acknowledge(
+                server.clone(),
+                id,
+                results,
+                answers.clone(),
+            )));
+            session = Some(Session { id, requests });
+        }
+        if let Some(Session { requests, .. }) = &session {
+            // The send fails after the session ended with a conflict or a higher vote. The sender was told then.
+            requests.send(request).await.ok();
+        }
+    }
+}
+
+/// Sends openraft's results back. One answer covers all results that are ready. A result that repeats the last matched log
+/// id, as after a message that only carries the commit index, tells the leader nothing new, so it waits for the next answer.
+async fn acknowledge(
+    server: Arc<PeerServer>,
+    id: u64,
+    results: impl Stream<Item = Option<AppendResult>>,
+    answers: mpsc::Sender<Answer>,
+) {
+    // `fuse`, because the stream may be polled again after its end.
+    let mut results = pin!(results.fuse());
+    let mut count = 0;
+    let mut last_matched = None;
+    // `None` means that the core has stopped, and so does the process.
+    while let Some(Some(mut result)) = results.next().await {
+        count += 1;
+        if result.is_ok() {
+            server.shared.member_state.heard_leader();
+        }
+        let until = Instant::now() + DEFERRED_ANSWER_DELAY;
+        while let Ok(matched) = &result {
+            let more = results.next();
+            let next = match last_matched.as_ref() == Some(matched) {
+                true => timeout_at(until, more).await.ok(),
+                false => more.now_or_never(),
+            };
+            let Some(Some(Some(next))) = next else { break };
+            count += 1;
+            result = next;
+        }
+        last_matched = result.as_ref().ok().cloned();
+        let what = Some(answer::What::Appended(translate::appended(count, &result)));
+        if answers.send(Answer { id, what }).await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! Serves the connections that other members dialled: checks the handshake, then passes the connection on by its purpose.
+
+mod answers;
+mod calls;
+mod connection_limit;
+mod hash;
+mod listener;
+mod log;
+mod snapshot;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_proto::peer::{Hello, Line, Roster, Welcome};
+use keystead_state::Format;
+use keystead_storage::data_dir::InstallMarker;
+use keystead_storage::flusher;
+use openraft::async_runtime::WatchReceiver as _;
+use prost::Message as _;
+use tokio::io::ReadHalf;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::log_storage::LogReader;
+use crate::metrics::InProgress;
+use crate::peers::frame::FrameReader;
+use crate::peers::handshake::{refusal, send, welcome};
+use crate::peers::socket::{OpenConnection, Socket};
+use crate::peers::{Peers, Shared, connect};
+use crate::proposing::queue::ProposalQueue;
+use crate::raft_handle::Raft;
+use crate::reading::reads::Reads;
+use crate::task::boxed;
+use crate::types::member_info::published_members;
+
+/// How long a new connection may take to complete the handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Answers of one connection that may wait for the socket.
+const WAITING_ANSWERS: usize = 1024;
+/// The pause after a failed accept, and between checks of the unflushed bytes.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+use answers::DEFERRED_ANSWER_DELAY;
+use connection_limit::{ConnectionLimit, ConnectionPermit};
+pub use listener::PeerListener;
+use listener::Port;
+use snapshot::PartialSnapshot;
+
+/// The parts of this member that answer other members.
+pub(crate) struct ServerContext {
+    pub(crate) raft: Raft,
+    pub(crate) log: LogReader,
+    pub(crate) queue: Arc<ProposalQueue>,
+    pub(crate) reads: Reads,
+    pub(crate) reader: keystead_state::Reader,
+    pub(crate) flusher: flusher::Handle,
+    pub(crate) install_marker: Arc<InstallMarker>,
+    /// While more than this waits for a flush, appends wait.
+    pub(crate) unflushed_limit_bytes: u64,
+}
+
+struct PeerServer {
+    shared: Arc<Shared>,
+    peers: Peers,
+    context: ServerContext,
+    /// Held while a hash is computed, so that only one runs at a time.
+    hashing: tokio::sync::Mutex<()>,
+    /// A snapshot that was received in part. At most one snapshot is received at a time.
+    partial_snapshot: tokio::sync::Mutex<Option<PartialSnapshot>>,
+    /// The number of snapshots that were started. When it grows, the transfer in progress stops in favour of the new one.
+    snapshots_started: watch::Sender<u64>,
+    connection_limit: Arc<ConnectionLimit>,
+}
+
+/// Serves all connections. Runs until it is dropped.
+pub(crate) async fn all(peers: Peers, context: ServerContext, listeners: Vec<PeerListener>) {
+    let server = Arc::new(PeerServer {
+        shared: peers.shared.clone(),
+        peers,
+        context,
+        hashing: tokio::sync::Mutex::default(),
+        partial_snapshot: tokio::sync::Mutex::default(),
+        snapshots_started: watch::Sender::default(),
+        connection_limit: Arc::default(),
+    });
+    let mut ports = JoinSet::new();
+    for listener in listeners {
+        match Port::of(listener).await {
+            Ok(port) => drop(ports.spawn(boxed(accept_all(server.clone(), port)))),
+            Err(error) => tracing::error!(%error, "cannot listen on a peer port"),
+        }
+    }
+    dial_back_all(server).await;
+}
+
+async fn accept_all(server: Arc<PeerServer>, port: Port) {
+    let mut connections = JoinSet::new();
+    loop {
+        while connections.try_join_next().is_some() {}
+        match port.accept().await {
+            Ok(accepted) => {
+                let shared = server.shared.clone();
+                let opening = async move {
+                    let socket = accepted.open(shared.tls.as_ref()).await?;
+                    Ok(OpenConnection::over(socket))
+                };
+                connections.spawn(boxed(serve(server.clone(), opening)));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "could not accept a connection from a peer");
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+}
+
+/// Dials the members that ask for it, and serves these connections like accepted ones. Never returns.
+async fn dial_back_all(server: Arc<PeerServer>) {
+    let mut connections = JoinSet::new();
+    loop {
+        let member = server.shared.dial_backs.next_request().await;
+        while connections.try_join_next().is_some() {}
+        let shared = server.shared.clone();
+        let opening = async move {
+            let dialled = connect::directly(&shared, member, Line::DialBack).await;
+            dialled.map_err(io::Error::other)
+        };
+        connections.spawn(boxed(serve(server.clone(), opening)));
+    }
+}
+
+/// Counts a connection at once, and returns the task that opens and serves it.
+fn serve(
+    server: Arc<PeerServer>,
+    opening: impl Future<Output = io::Result<OpenConnection>>,
+) -> impl Future<Output = ()> {
+    let permit = server.connection_limit.admit();
+    async move {
+        let serving = async { connection(server, &permit, opening.await?).await };
+        let ended = tokio::select! {
+            ended = serving => ended,
+            () = permit.displaced() => Err(io::Error::other("a newer connection took its place")),
+        };
+        if let Err(error) = ended {
+            tracing::debug!(%error, "a connection from a peer ended");
+        }
+    }
+}
+
+type Reader = FrameReader<ReadHalf<Box<dyn Socket>>>;
+
+async fn connection(
+    server: Arc<PeerServer>,
+    permit: &ConnectionPermit,
+    OpenConnection {
+        mut frames,
+        mut writer,
+    }: OpenConnection,
+) -> io::Result<()> {
+    let hello = timeout(HANDSHAKE_TIMEOUT, frames.next::<Hello>()).await??;
+    let Some(hello) = hello else { return Ok(()) };
+    let welcome = server.welcome(&hello);
+    send(&mut writer, &welcome).await?;
+    if hello.line() == Line::Inquiry || welcome.removed || !welcome.refusal.is_empty() {
+        return Ok(());
+    }
+    if hello.line() == Line::DialBack {
+        let connection = OpenConnection { frames, writer };
+        server.shared.dial_backs.deliver(hello.from, connection);
+        return Ok(());
+    }
+    permit.identify(hello.from, hello.line());
+    frames.accept_large_frames();
+    let metrics = server.shared.member_state.metrics.peer(hello.from);
+    frames.count(metrics.clone());
+    let _connected = InProgress::begin(&metrics.connections);
+    let (answers, written) = mpsc::channel(WAITING_ANSWERS);
+    let serving = async {
+        match hello.line() {
+            Line::Calls => calls::answer_all(server, &hello, frames, answers).await,
+            Line::Log => log::receive(server, frames, answers).await,
+            Line::Snapshot => snapshot::receive(&server, &metrics, frames, answers).await,
+            Line::Hash => hash::answer_all(&server, frames, answers).await,
+            _ => Ok(()),
+        }
+    };
+    let writing = answers::write(written, writer, DEFERRED_ANSWER_DELAY, &metrics.sent_bytes);
+    let (handled, written) = tokio::join!(serving, writing);
+    let ended = handled.and(written);
+    metrics.receive_failures.add(u64::from(ended.is_err()));
+    ended
+}
+
+fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
+}
+
+fn disconnected() -> io::Error {
+    io::ErrorKind::BrokenPipe.into()
+}
+
+impl PeerServer {
+    /// Decides whether to accept a connection.
+    fn welcome(&self, hello: &Hello) -> Welcome {
+        let agreement = &self.shared.agreement;
+        let answer = match refusal(hello, self.shared.me) {
+            Some(refusal) => welcome(Some(refusal)),
+            None if hello.line() == Line::Inquiry => self.roster(),
+            None => {
+                let met = agreement.meet(hello.from, Format::numbered(hello.newest_format));
+                Welcome {
+                    removed: self.context.reader.was_removed(hello.from),
+                    cluster_format: agreement.in_use().number(),
+                    ..welcome(met.err())
+                }
+            }
+        };
+        if !answer.refusal.is_empty() {
+            let peer = format!("{:016x}", hello.from);
+            tracing::warn!(
+                peer,
+                refusal = answer.refusal,
+                "refused a connection from a peer"
+            );
+        }
+        answer
+    }
+
+    /// The member list for a caller outside the cluster. It comes from the log, not from the applied state: the entry that
+    /// adds a member may be committed only when that member runs, and it asks for the list before it starts.
+    fn roster(&self) -> Welcome {
+        let metrics = self.context.raft.metrics();
+        let membership = metrics.borrow_watched().membership_config.clone();
+        let members = published_members(membership.membership(), &self.context.reader);
+        Welcome {
+            roster: Some(Roster {
+                cluster_id: self.shared.me.cluster_id,
+                format: self.shared.agreement.in_use().number(),
+                members: members
+                    .iter()
+                    .map(|member| member.encode_to_vec().into())
+                    .collect(),
+            }),
+            ..welcome(None)
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! The core thread. It runs openraft, the state machine, the proposer, reads and the connections to other members on one
+//! single-threaded runtime. Work that waits for a disk runs on other threads.
+//!
+//! If openraft's core ends unexpectedly, the log or the state has failed, and the process exits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use keystead_state::Reader;
+use keystead_storage::blocking::{Worker, wait_for};
+use keystead_storage::data_dir::InstallMarker;
+use keystead_storage::flusher::FlusherThread;
+use keystead_storage::halt::halt;
+use keystead_storage::wal::Wal;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::{Config as RaftConfig, SnapshotPolicy};
+use tokio::runtime::Builder;
+use tokio::sync::{oneshot, watch};
+
+use crate::applying::forwarded_writes::ForwardedWrites;
+use crate::applying::machine::Machine;
+use crate::callbacks::Observer;
+use crate::config::Config;
+use crate::flushing::purge;
+use crate::leading::heartbeats;
+use crate::leading::leadership::{self, Leadership};
+use crate::leading::placement::LeaderPlacement;
+use crate::leading::step_down::StepDown;
+use crate::log_storage::LogStorage;
+use crate::member_state::MemberState;
+use crate::peers::{self, Peers, send_pings};
+use crate::proposing::proposer::Proposer;
+use crate::proposing::queue::ProposalQueue;
+use crate::raft_handle::Raft;
+use crate::reading::reads::{ReadContext, ReadRounds, Reads};
+use crate::serving::{self, PeerListener, ServerContext};
+use crate::starting::open::StartError;
+use crate::task::spawn;
+use crate::types::member_info::MemberInfo;
+
+/// How long a clean stop waits for open proposals.
+const DRAIN: Duration = Duration::from_secs(5);
+/// How long a start waits for disk space after the ballast was removed, and how often it checks.
+const SPACE_PATIENCE: Duration = Duration::from_secs(2);
+const SPACE_STEP: Duration = Duration::from_millis(50);
+/// How long the thread waits at its end for work on blocking threads, such as a slow name resolution.
+const LAST_ASIDES: Duration = Duration::from_secs(2);
+
+/// How a member stops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// Answer the open proposals, flush, and write a checkpoint of the index.
+    Cleanly,
+    /// Stop as if the process had been killed. For tests, and when the last handle is dropped.
+    AsItStands,
+}
+
+/// The parts that run on the core thread, and those that must be closed after it.
+pub(crate) struct Core {
+    pub(crate) config: Config,
+    pub(crate) log: LogStorage,
+    pub(crate) machine: Machine,
+    pub(crate) queue: Arc<ProposalQueue>,
+    pub(crate) rounds: ReadRounds,
+    pub(crate) member_state: Arc<MemberState>,
+    pub(crate) observer: Arc<dyn Observer>,
+    pub(crate) flusher_thread: FlusherThread,
+    pub(crate) wal: Arc<Wal>,
+    pub(crate) peer_shared: peers::Shared,
+    /// The listeners for connections of other members.
+    pub(crate) listeners: Vec<PeerListener>,
+    pub(crate) forwards: Arc<ForwardedWrites>,
+    pub(crate) reads: Reads,
+    pub(crate) reader: Reader,
+    pub(crate) install_marker: Arc<InstallMarker>,
+}
+
+/// A running core thread.
+pub(crate) struct Running {
+    pub(crate) raft: Raft,
+    pub(crate) peers: Peers,
+    pub(crate) stop: oneshot::Sender<Stop>,
+    pub(crate) ends: Worker,
+}
+
+/// Starts the thread. Returns once every entry that is known to be committed was applied and, if this member is the only
+/// voter, it leads.
+pub(crate) async fn start(core: Core) -> Result<Running, StartError> {
+    let (started, has_started) = oneshot::channel();
+    let (stop, stopped) = oneshot::channel();
+    #[cfg(feature = "simulation")]
+    if keystead_storage::blocking::simulated() {
+        let task = tokio::task::spawn_local(core.run(started, stopped));
+        return running(has_started, stop, Worker::Task(task)).await;
+    }
+    let run = move || match Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => {
+            runtime.block_on(core.run(started, stopped));
+            runtime.shutdown_timeout(LAST_ASIDES);
+        }
+        Err(error) => drop(started.send(Err(StartError::Thread(error)))),
+    };
+    let thread = thread::Builder::new()
+        .name("core".to_owned())
+        .spawn(run)
+        .map_err(StartError::Thread)?;
+    running(has_started, stop, Worker::Thread(thread)).await
+}
+
+/// The result of the start.
+type Started = Result<(Raft, Peers), StartError>;
+
+async fn running(
+    started: oneshot::Receiver<Started>,
+    stop: oneshot::Sender<Stop>,
+    ends: Worker,
+) -> Result<Running, StartError> {
+    let error = match wait_for(started).await {
+        Ok(Ok((raft, peers))) => {
+            return Ok(Running {
+                raft,
+                peers,
+                stop,
+                ends,
+            });
+        }
+        Ok(Err(error)) => error,
+        Err(_) => StartError::Core("the core thread panicked".to_owned()),
+    };
+    // The thread has released the log and the store, so that a new start can open them.
+    if !ends.join() {
+        tracing::warn!("the core thread panicked");
+    }
+    Err(error)
+}
+
+impl Core {
+    async fn run(self, started: oneshot::Sender<Started>, stopped: oneshot::Receiver<Stop>) {
+        let id = self.config.identity.member_id;
+        let (config, peers) = (raft_config(&self.config), Peers::new(self.peer_shared));
+        let log = self.log.reader();
+        let raft = match Raft::new(id, config, peers.clone(), self.log, self.machine).await {
+            Ok(raft) => raft,
+            Err(error) => return drop(started.send(Err(StartError::Core(error.to_string())))),
+        };
+        let (leading_sender, leading) = watch::channel(Leadership::default());
+        spawn(leadership::follow(
+            raft.clone(),
+            id,
+            self.member_state.clone(),
+            self.observer,
+            leading_sender,
+        ));
+        let led = tokio::select! {
+            led = lead(&raft, &self.config, &self.member_state, leading.clone()) => led,
+            () = lacks_space(&self.wal, self.config.flush_interval) => Err(StartError::NoSpace),
+        };
+        if let Err(error) = led {
+            return drop(started.send(Err(error)));
+        }
+        let serving = ServerContext {
+            raft: raft.clone(),
+            log: log.clone(),
+            queue: self.queue.clone(),
+            reads: self.reads,
+            reader: self.reader,
+            flusher: self.flusher_thread.handle.clone(),
+            install_marker: self.install_marker,
+            unflushed_limit_bytes: self.config.unflushed_limit_bytes,
+        };
+        let serving = serving::all(peers.clone(), serving, self.listeners);
+        let serving = spawn(serving);
+        spawn(self.rounds.run(ReadContext {
+            raft: raft.clone(),
+            log,
+            peers: peers.clone(),
+            leading: leading.clone(),
+            member_state: self.member_state.clone(),
+            me: id,
+            first_asked: Arc::default(),
+            answer_limit: self.config.answer_limit(),
+            deadline: self.config.proposal_deadline(),
+            patience: self.config.election_timeout,
+        }));
+        spawn(heartbeats::send(
+            raft.clone(),
+            leading.clone(),
+            self.config.heartbeat,
+        ));
+        let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
+        spawn(step_down.run(leading.clone()));
+        spawn(LeaderPlacement::new(raft.clone(), peers.clone(), &self.config).run());
+        spawn(purge::follow(
+            raft.clone(),
+            self.flusher_thread.purgeable.clone(),
+        ));
+        spawn(send_pings(
+            raft.clone(),
+            peers.clone(),
+            self.config.election_timeout,
+        ));
+        let (queue, forwards) = (self.queue.clone(), self.forwards);
+        let proposer = Proposer::new(
+            queue,
+            raft.clone(),
+            peers.clone(),
+            forwards,
+            leading,
+            self.member_state.clone(),
+            self.config.unflushed_limit_bytes,
+        );
+        let proposer = spawn(proposer.run());
+        if started.send(Ok((raft.clone(), peers))).is_err() {
+            return;
+        }
+        let how = tokio::select! {
+            how = stopped => how.unwrap_or(Stop::AsItStands),
+            reason = ended(&raft) => halt(&reason),
+        };
+        self.queue.close();
+        if how == Stop::Cleanly && tokio::time::timeout(DRAIN, proposer).await.is_err() {
+            tracing::warn!("stopping although some proposals are not answered");
+        }
+        if raft.shutdown().await.is_err() {
+            tracing::warn!("the raft core panicked");
+        }
+        serving.abort();
+        self.flusher_thread.end(how == Stop::Cleanly).await;
+        self.wal.closed().await;
+    }
+}
+
+fn raft_config(config: &Config) -> Arc<RaftConfig> {
+    let election_ms = config.election_timeout.as_millis() as u64;
+    Arc::new(RaftConfig {
+        cluster_name: format!("{:016x}", config.identity.cluster_id),
+        // openraft drops answers that take longer than this; `heartbeats` sends more often.
+        heartbeat_interval: config.answer_limit().as_millis() as u64,
+        // openraft campaigns after its lease, which is `election_timeout_max`, plus a random time between the two values.
+        // That is 1.1 to 1.3 of the configured timeout. It waits for votes for `election_timeout_min`.
+        election_timeout_min: election_ms * 45 / 100,
+        election_timeout_max: election_ms * 65 / 100,
+        // The store itself is the snapshot, and the flusher decides by bytes what to purge.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        replication_lag_threshold: u64::MAX,
+        purge_batch_size: 256,
+        max_payload_entries: 2048,
+        enable_pre_vote: Some(true),
+        // A restarted leader must start a new term to learn what was committed before.
+        enable_leader_restore: Some(false),
+        ..RaftConfig::default()
+    })
+}
+
+/// Initializes a new cluster with its founders. If this member is the only voter, waits until it leads.
+async fn lead(
+    raft: &Raft,
+    config: &Config,
+    member_state: &MemberState,
+    mut leading: watch::Receiver<Leadership>,
+) -> Result<(), StartError> {
+    let initialized = raft.is_initialized().await.map_err(failed)?;
+    if !initialized && !config.founders.is_empty() {
+        let founders = config.founders.iter();
+        let voters: BTreeMap<_, _> = founders
+            .map(|member| (member.id, MemberInfo::of(member)))
+            .collect();
+        raft.initialize(voters).await.map_err(failed)?;
+    }
+    let membership =
+        raft.with_raft_state(|state| state.membership_state.effective().membership().clone());
+    member_state.set_membership(&membership.await.map_err(failed)?);
+    if !member_state.is_lone_voter() {
+        return Ok(());
+    }
+    if initialized {
+        // A new cluster elects its first leader by itself.
+        raft.trigger().elect(false).await.map_err(failed)?;
+    }
+    tokio::select! {
+        led = leading.wait_for(|leading| leading.term().is_some()) => led.map(|_| ()).map_err(failed),
+        reason = ended(raft) => Err(StartError::Core(reason)),
+    }
+}
+
+/// Returns if the log still lacks disk space after the flusher had time to remove the ballast.
+async fn lacks_space(wal: &Wal, flush_interval: Duration) {
+    while wal.lacks_space_for() < flush_interval + SPACE_PATIENCE {
+        tokio::time::sleep(SPACE_STEP).await;
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> StartError {
+    StartError::Core(error.to_string())
+}
+
+/// Waits until openraft's core ends, and returns the reason.
+async fn ended(raft: &Raft) -> String {
+    // The core closes this channel when it ends. The full metrics would wake this task for every message.
+    let mut roles = raft.server_metrics();
+    while roles.changed().await.is_ok() {}
+    match &raft.metrics().borrow_watched().running_state {
+        Err(reason) => reason.to_string(),
+        Ok(()) => "the raft core panicked".to_owned(),
+    }
+}

@@ -1,0 +1,125 @@
+//! `--force-new-cluster`: continues with one member and its data after the others are lost for good.
+//!
+//! Before anything reads the log, it gets one more entry, whose membership contains only this member. All earlier entries
+//! are kept, committed or not, because a client may have been told of them. The other members do not have this entry and
+//! would continue as the old cluster, so they must never be started again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use bytes::Bytes;
+use keystead_storage::blocking::wait_for;
+use keystead_storage::position_after;
+use keystead_storage::wal::{self, Done, EntryId, Recovered, Wal, WalError};
+use tokio::sync::oneshot;
+
+use crate::types::encoding::{self, AppliedState, DecodeError};
+use crate::types::member_info::MemberInfo;
+use crate::types::type_config::{Membership, Payload, Vote};
+
+/// Bytes of the log that are in memory at once.
+const READ_BYTES: usize = 4 << 20;
+
+/// Why no new cluster was forced. Nothing was changed.
+#[derive(Debug, thiserror::Error)]
+pub enum ForceError {
+    /// The member was removed from its cluster.
+    #[error(
+        "--force-new-cluster: member {0:016x} was removed from its cluster; start from a snapshot of another member"
+    )]
+    NoMember(u64),
+    /// The log contains an entry that this release cannot read.
+    #[error("--force-new-cluster: the log holds {0}")]
+    Decode(String),
+    /// The log failed.
+    #[error("--force-new-cluster: the log failed: {0}")]
+    Log(#[from] WalError),
+    /// The new entry could not be written.
+    #[error("--force-new-cluster: could not write to the log: {0}")]
+    Write(#[from] io::Error),
+}
+
+impl From<DecodeError> for ForceError {
+    fn from(error: DecodeError) -> Self {
+        Self::Decode(error.to_string())
+    }
+}
+
+/// Removes all members but `member_id`, unless it is the only one already. Does nothing in a new directory.
+pub(crate) async fn force(
+    wal: &Wal,
+    recovered: &mut Recovered,
+    applied_state: Option<&AppliedState>,
+    member_id: u64,
+) -> Result<(), ForceError> {
+    let (Some(last), Some(membership)) = (wal.last(), in_force(wal, applied_state)?) else {
+        return Ok(());
+    };
+    let me = membership.get_node(&member_id).cloned();
+    let me = me.ok_or(ForceError::NoMember(member_id))?;
+    let others = membership.nodes().count() - 1;
+    if others == 0 {
+        return Ok(());
+    }
+    let vote = recovered
+        .vote
+        .clone()
+        .map(encoding::parse_vote)
+        .transpose()?;
+    // No other member has written in this term.
+    let term = 1 + vote.map_or(last.term, |vote| vote.leader_id.term.max(last.term));
+    let vote = encoding::vote(&Vote::new(term, member_id));
+    written(|done| wal.save_vote(vote.clone(), done)).await?;
+    let id = EntryId {
+        term,
+        leader: last.leader,
+        index: last.index + 1,
+    };
+    let payload = alone(member_id, me);
+    written(|done| wal.append(vec![wal::Entry { id, payload }], done)).await?;
+    recovered.vote = Some(vote);
+    tracing::warn!(
+        others,
+        "forced a new cluster with this member only; never start the other members again"
+    );
+    Ok(())
+}
+
+/// The latest membership: the last one in the log, or else the one in the store.
+fn in_force(
+    wal: &Wal,
+    applied_state: Option<&AppliedState>,
+) -> Result<Option<Membership>, ForceError> {
+    let mut found =
+        applied_state.map(|applied_state| applied_state.membership().membership().clone());
+    let seen = applied_state.and_then(|applied_state| applied_state.last);
+    let mut next = seen.map_or(0, |last| position_after(last.index));
+    while let Some(last) = wal.last().filter(|last| last.index >= next) {
+        let entries = wal.read(next..last.index + 1, READ_BYTES)?;
+        for entry in entries {
+            next = entry.id.index + 1;
+            if let Payload::Membership(membership) = encoding::parse_payload(entry.payload)? {
+                found = Some(membership);
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn alone(member_id: u64, me: MemberInfo) -> Bytes {
+    let voters = vec![BTreeSet::from([member_id])];
+    let nodes = BTreeMap::from([(member_id, me)]);
+    let membership = Membership::new(voters, nodes).expect("the voter is a member");
+    encoding::payload(&Payload::Membership(membership))
+}
+
+/// Waits until the operation that `write` queues is durable.
+async fn written(write: impl FnOnce(Done) -> Result<(), WalError>) -> Result<(), ForceError> {
+    let (done, reached) = oneshot::channel();
+    write(Box::new(move |result| {
+        // The receiver waits below.
+        done.send(result).ok();
+    }))?;
+    let result = wait_for(reached).await;
+    Ok(result.unwrap_or_else(|_| Err(io::Error::other("the log was closed")))?)
+}

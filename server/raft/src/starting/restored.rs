@@ -1,0 +1,27 @@
+//! The applied state with which a restored store begins, as if the new cluster had just replicated that store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use keystead_proto::etcdserverpb::Member;
+use keystead_state::Format;
+
+use crate::types::encoding::AppliedState;
+use crate::types::member_info::{MemberInfo, Membership};
+use crate::types::type_config::{LogId, StoredMembership};
+
+/// The applied state of a store that contains the log up to `position`, in a new cluster of these members. Save it with the
+/// store. `position` must be at least 2, so that a member that starts without the restored data does not count as equal.
+pub fn first_applied_state(founders: &[Member], position: u64) -> Bytes {
+    let voters = founders.iter().map(|member| member.id);
+    let voters = vec![BTreeSet::from_iter(voters)];
+    let nodes = founders
+        .iter()
+        .map(|member| (member.id, MemberInfo::of(member)));
+    let membership = Membership::new(voters, BTreeMap::from_iter(nodes));
+    let membership = membership.expect("every voter is a member");
+    // No leader had term 0, so every election begins a later term.
+    let last = LogId::new_term_index(0, position - 1);
+    AppliedState::new(Some(last), StoredMembership::new(Some(last), membership))
+        .encode(Format::FIRST)
+}

@@ -1,0 +1,24 @@
+//! What the flusher asks of the member that it works for, and tells it.
+
+use crate::position::Position;
+
+/// The member above the flusher. All methods are called on the flusher's thread, and must not block.
+pub trait Host: Send + Sync {
+    /// How much of the log is applied.
+    fn applied(&self) -> Position;
+
+    /// How much of the log is on disk.
+    fn synced(&self) -> Position;
+
+    /// Reports how many bytes still wait for a flush.
+    fn set_unflushed_bytes(&self, bytes: u64);
+
+    /// The disk space to reserve now. It grows with the log.
+    fn ballast_bytes(&self) -> u64;
+
+    /// Whether this member's alarm NOSPACE is raised.
+    fn alarm_is_raised(&self) -> bool;
+
+    /// Proposes to raise the alarm. The proposal may be refused.
+    fn propose_alarm(&self);
+}

@@ -1,0 +1,42 @@
+//! What the flusher measures. A scrape reads it.
+
+use keystead_counters::{Gauge, Histogram, doubling};
+
+/// From 1 ms to 8 s.
+static COMMITS: [u64; 14] = doubling(1_000_000);
+/// From 0.1 s to 7 minutes.
+static DEFRAGMENTATIONS: [u64; 13] = doubling(100_000_000);
+/// From 1 ms to 4 s.
+static COMPACTION_STEPS: [u64; 13] = doubling(1_000_000);
+/// From 0.1 s to 14 minutes.
+static COMPACTIONS: [u64; 14] = doubling(100_000_000);
+
+/// The metrics of the flusher. Durations are in nanoseconds.
+#[derive(Debug)]
+pub struct Metrics {
+    /// Flushes of the store.
+    pub commits: Histogram,
+    /// Defragmentations.
+    pub defragmentations: Histogram,
+    /// 1 while the store is being defragmented.
+    pub defragmenting: Gauge,
+    /// The steps of physical compactions.
+    pub compaction_steps: Histogram,
+    /// Physical compactions as a whole.
+    pub compactions: Histogram,
+    /// When the last physical compaction ended, in seconds of Unix time; 0 before the first.
+    pub compacted_at_secs: Gauge,
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Self {
+            commits: Histogram::new(&COMMITS),
+            defragmentations: Histogram::new(&DEFRAGMENTATIONS),
+            defragmenting: Gauge::default(),
+            compaction_steps: Histogram::new(&COMPACTION_STEPS),
+            compactions: Histogram::new(&COMPACTIONS),
+            compacted_at_secs: Gauge::default(),
+        }
+    }
+}

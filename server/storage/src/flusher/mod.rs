@@ -1,0 +1,470 @@
+//! The flusher thread: writes applied changes to the store in the background.
+//!
+//! A member applies entries that are not synced yet, but the store must never be ahead of the log on disk. So a flush ends
+//! at the lesser of the applied and the synced position. Between flushes, the thread runs steps of physical compaction,
+//! writes checkpoints of the index, and reports how far the log may be purged. Applying entries never waits for this thread.
+
+mod handle;
+mod host;
+mod metrics;
+mod retention;
+mod space;
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use keystead_mvcc::{self as mvcc, CompactStep, FlushError, Imported};
+use parking_lot::Mutex;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+pub use handle::Handle;
+pub use host::Host;
+pub use metrics::Metrics;
+
+use crate::blocking::{self, Receiver, Sender, Worker, channel, simulated, sleep};
+use crate::data_dir::Ballast;
+use crate::halt::halt;
+use crate::position::Position;
+use crate::priority::lower_priority;
+use crate::wal::Wal;
+use handle::{Command, Shared};
+use retention::Retention;
+use space::Space;
+
+/// The shortest time between two flushes, so that a burst of writes is flushed in large batches.
+const FLUSH_SPACING: Duration = Duration::from_millis(200);
+/// The pause after a failed flush.
+const RETRY: Duration = Duration::from_secs(1);
+/// The simulated duration of a defragmentation's copy.
+const SIMULATED_COPY: Duration = Duration::from_millis(300);
+
+/// The position before which the log may be purged.
+pub type Purgeable = watch::Receiver<Position>;
+
+/// The flusher thread and its outputs. Dropping it stops the thread without a final flush.
+pub struct FlusherThread {
+    /// Sends commands to the thread.
+    pub handle: Handle,
+    /// How far the log may be purged.
+    pub purgeable: Purgeable,
+    worker: Option<Worker>,
+}
+
+impl FlusherThread {
+    /// Stops the thread. If `cleanly`, it first flushes everything and writes a checkpoint.
+    pub async fn end(mut self, cleanly: bool) {
+        if let Some(worker) = self.stop(cleanly) {
+            warn_on_panic(worker.join_blocking().await);
+        }
+    }
+
+    fn stop(&mut self, cleanly: bool) -> Option<Worker> {
+        let worker = self.worker.take()?;
+        self.handle.send(Command::Stop { cleanly });
+        Some(worker)
+    }
+}
+
+impl Drop for FlusherThread {
+    fn drop(&mut self) {
+        if let Some(worker) = self.stop(false) {
+            warn_on_panic(worker.join());
+        }
+    }
+}
+
+fn warn_on_panic(well: bool) {
+    if !well {
+        tracing::error!("the flusher thread panicked");
+    }
+}
+
+/// The flusher's settings.
+#[derive(Debug, Clone, Copy)]
+pub struct Options {
+    /// The longest time between a change and its flush.
+    pub interval: Duration,
+    /// Once this many bytes wait for a flush, it starts early.
+    pub flush_bytes: u64,
+    /// The space that the store may need to flush everything that may wait.
+    pub reserve_bytes: u64,
+    /// The interval of index checkpoints.
+    pub checkpoint_interval: Duration,
+    /// The pause between the steps of a physical compaction.
+    pub compaction_pause: Duration,
+    /// About this many bytes of the log are kept although the store has them.
+    pub wal_retained_bytes: u64,
+    /// The largest size of a log segment.
+    pub wal_segment_bytes: u64,
+}
+
+/// The other parts of the member that the flusher works with.
+pub struct Context {
+    /// The store that is flushed.
+    pub store: mvcc::Store,
+    /// The log, which a flush never passes.
+    pub wal: Arc<Wal>,
+    /// The reserve for a full disk.
+    pub ballast: Ballast,
+    /// The member.
+    pub host: Arc<dyn Host>,
+    /// Where the flusher counts its work.
+    pub metrics: Arc<Metrics>,
+}
+
+/// Starts the thread. `flushed` and `applied_state` describe the last flush before the start.
+///
+/// # Errors
+/// The system could not start a thread.
+pub fn start(
+    flusher: mvcc::Flusher,
+    flushed: Position,
+    applied_state: Option<Bytes>,
+    options: Options,
+    context: Context,
+) -> io::Result<FlusherThread> {
+    let Context {
+        store,
+        wal,
+        ballast,
+        host,
+        metrics,
+    } = context;
+    let (commands, inbox) = channel();
+    let shared = Arc::new(Shared {
+        last_flush: Mutex::new(applied_state),
+        due: AtomicBool::new(false),
+        flush_bytes: options.flush_bytes,
+    });
+    let (physically_compacted_sender, physically_compacted) =
+        watch::channel(flusher.physically_compacted());
+    let (purgeable_sender, purgeable) = watch::channel(0);
+    // The log may already be too long at the start.
+    let purge_before = wal.first_within(options.wal_retained_bytes).unwrap_or(0);
+    let now = Instant::now();
+    let task = Task {
+        commands: commands.clone(),
+        inbox,
+        shared: shared.clone(),
+        retention: Retention::new(
+            options.wal_retained_bytes,
+            options.wal_segment_bytes,
+            purge_before.min(flushed),
+        ),
+        space: Space::new(ballast, options.reserve_bytes, host.clone()),
+        options,
+        store,
+        wal,
+        host,
+        metrics,
+        flushed,
+        last_attempt: now,
+        checkpointed: now,
+        // The last stop may have interrupted a compaction.
+        next_step: Some(now),
+        compacting_since: None,
+        defragmenting_since: None,
+        physically_compacted: physically_compacted_sender,
+        purgeable: purgeable_sender,
+        flusher,
+    };
+    let worker = blocking::start("flusher", move || task.run())?;
+    Ok(FlusherThread {
+        handle: Handle {
+            commands,
+            shared,
+            physically_compacted,
+        },
+        purgeable,
+        worker: Some(worker),
+    })
+}
+
+struct Task {
+    flusher: mvcc::Flusher,
+    commands: Sender<Command>,
+    inbox: Receiver<Command>,
+    shared: Arc<Shared>,
+    options: Options,
+    store: mvcc::Store,
+    wal: Arc<Wal>,
+    host: Arc<dyn Host>,
+    metrics: Arc<Metrics>,
+    retention: Retention,
+    space: Space,
+    flushed: Position,
+    last_attempt: Instant,
+    checkpointed: Instant,
+    /// When the next step of physical compaction is due; `None` if there is nothing to compact.
+    next_step: Option<Instant>,
+    /// When the first step of the current compaction began.
+    compacting_since: Option<Instant>,
+    defragmenting_since: Option<Instant>,
+    physically_compacted: watch::Sender<i64>,
+    purgeable: watch::Sender<Position>,
+}
+
+impl Task {
+    async fn run(mut self) {
+        loop {
+            match self.inbox.receive(self.wait()).await {
+                Some(Command::Due) => {
+                    let spacing = FLUSH_SPACING.min(self.options.interval);
+                    sleep(spacing.saturating_sub(self.last_attempt.elapsed())).await;
+                    self.shared.due.store(false, Ordering::Release);
+                    self.flush_and_report().await;
+                    // Under constant load the queue never becomes empty, so the periodic work runs here too.
+                    self.run_periodic_work().await;
+                }
+                Some(Command::Flush(answer)) => {
+                    // The caller may have stopped waiting. The same holds for the answers below.
+                    answer.send(self.flush()).ok();
+                }
+                // The store can compact only after it has flushed the compaction's own entry.
+                Some(Command::Compact) => self.flush_and_report().await,
+                Some(Command::Defragment(answer)) => self.begin_defragment(answer),
+                Some(Command::Copied(copied, answer)) => {
+                    let done = copied.and_then(|copied| self.flusher.finish_defragment(copied));
+                    self.report_defragmentation(done.is_ok());
+                    answer.send(io_result(done.map(|_| ()))).ok();
+                }
+                Some(Command::BeginImport(answer)) => {
+                    answer.send(io_result(self.flusher.begin_import())).ok();
+                }
+                Some(Command::Install(imported, answer)) => {
+                    answer.send(self.install(*imported)).ok();
+                }
+                Some(Command::Stop { cleanly: true }) => return self.finish(),
+                Some(Command::Stop { cleanly: false }) => return,
+                None => self.run_periodic_work().await,
+            }
+        }
+    }
+
+    /// The time until the next periodic work. Commands are handled first even while a compaction is in progress.
+    fn wait(&self) -> Duration {
+        let next_flush = self.last_attempt + self.options.interval;
+        let next = self
+            .next_step
+            .map_or(next_flush, |step| step.min(next_flush));
+        next.saturating_duration_since(Instant::now())
+    }
+
+    async fn run_periodic_work(&mut self) {
+        if self.last_attempt.elapsed() >= self.options.interval {
+            self.flush_and_report().await;
+        }
+        if self.next_step.is_some_and(|step| step <= Instant::now()) {
+            self.compact_step().await;
+        }
+        if self.checkpointed.elapsed() >= self.options.checkpoint_interval
+            || self.start_would_be_slow()
+        {
+            self.checkpoint();
+        }
+    }
+
+    async fn flush_and_report(&mut self) {
+        if let Err(error) = self.flush() {
+            tracing::debug!(%error, "a flush failed and will be retried");
+            sleep(RETRY).await;
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.last_attempt = Instant::now();
+        let flushed = self.flush_what_is_synced();
+        // This also runs if there was nothing to flush: the applier may have stored an older value after the last flush.
+        self.host
+            .set_unflushed_bytes(self.store.sizes().unflushed_bytes);
+        flushed
+    }
+
+    fn flush_what_is_synced(&mut self) -> io::Result<()> {
+        let applied = self.host.applied();
+        let bound = if failpoint!(FlushUnsynced) {
+            applied
+        } else {
+            applied.min(self.host.synced())
+        };
+        if self.wal.lacks_space() {
+            self.space.on_disk_full(&mut self.flusher);
+        }
+        // The log may have grown since the last flush, and what waits now may need more space.
+        self.space.reserve();
+        if bound <= self.flushed {
+            self.space.refresh(&self.flusher);
+            return Ok(());
+        }
+        let began = Instant::now();
+        let mut flushed = self.flusher.flush(bound);
+        while matches!(flushed, Err(FlushError::Full)) && self.space.on_disk_full(&mut self.flusher)
+        {
+            flushed = self.flusher.flush(bound);
+        }
+        let flushed = io_result(flushed)?;
+        let commits = &self.metrics.commits;
+        commits.observe_duration(began.elapsed());
+        if !self.wal.lacks_space() {
+            self.space.on_success(&self.flusher);
+        }
+        self.flushed = flushed.position;
+        // The flush may have contained a compaction.
+        self.next_step.get_or_insert_with(Instant::now);
+        *self.shared.last_flush.lock() = flushed.applied;
+        let log_bytes = self.wal.counters().bytes;
+        let purgeable = if self.space.is_scarce() {
+            self.retention.all(self.flushed, log_bytes)
+        } else {
+            self.retention.purgeable(self.flushed, log_bytes)
+        };
+        self.purgeable
+            .send_if_modified(|known| std::mem::replace(known, purgeable) != purgeable);
+        Ok(())
+    }
+
+    async fn compact_step(&mut self) {
+        let began = Instant::now();
+        let since = *self.compacting_since.get_or_insert(began);
+        let step = self.flusher.compact_step();
+        if matches!(step, Ok(CompactStep { deleted: 1.., .. })) {
+            let steps = &self.metrics.compaction_steps;
+            steps.observe_duration(began.elapsed());
+        }
+        match step {
+            Ok(CompactStep { done: true, .. }) => self.next_step = None,
+            // A reader still uses the rows, or they must be flushed first.
+            Ok(CompactStep { blocked: true, .. }) => {
+                self.flush_and_report().await;
+                self.next_step = Some(Instant::now() + FLUSH_SPACING);
+            }
+            Ok(_) => self.next_step = Some(Instant::now() + self.options.compaction_pause),
+            Err(FlushError::Full) => {
+                let again = self.space.on_disk_full(&mut self.flusher);
+                let pause = if again { Duration::ZERO } else { RETRY };
+                self.next_step = Some(Instant::now() + pause);
+            }
+            Err(error) => {
+                exit_on_failed_write(&error);
+                tracing::error!(%error, "a compaction step failed and will be retried");
+                self.next_step = Some(Instant::now() + RETRY);
+            }
+        }
+        let reached = self.flusher.physically_compacted();
+        let finished = self
+            .physically_compacted
+            .send_if_modified(|known| std::mem::replace(known, reached) != reached);
+        if finished {
+            self.report_compaction(reached, since.elapsed());
+        }
+        if finished || self.next_step.is_none() {
+            self.compacting_since = None;
+        }
+    }
+
+    fn report_compaction(&self, revision: i64, took: Duration) {
+        let metrics = &self.metrics;
+        metrics.compactions.observe_duration(took);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        metrics
+            .compacted_at_secs
+            .set(now.unwrap_or_default().as_secs());
+        let sizes = self.store.sizes();
+        tracing::info!(
+            "compact-revision" = revision,
+            ?took,
+            "current-db-size-bytes" = sizes.total_bytes,
+            "current-db-size-in-use-bytes" = sizes.in_use_bytes,
+            "finished scheduled compaction"
+        );
+    }
+
+    fn report_defragmentation(&mut self, done: bool) {
+        let metrics = &self.metrics;
+        metrics.defragmenting.set(0);
+        let Some(since) = self.defragmenting_since.take().filter(|_| done) else {
+            return;
+        };
+        let took = since.elapsed();
+        metrics.defragmentations.observe_duration(took);
+        let sizes = self.store.sizes();
+        tracing::info!(
+            ?took,
+            "current-db-size-bytes" = sizes.total_bytes,
+            "current-db-size-in-use-bytes" = sizes.in_use_bytes,
+            "finished defragmenting directory"
+        );
+    }
+
+    /// The copy is made on another thread, so flushes continue.
+    fn begin_defragment(&mut self, answer: oneshot::Sender<io::Result<()>>) {
+        self.defragmenting_since = Some(Instant::now());
+        self.metrics.defragmenting.set(1);
+        let copy = self.flusher.begin_defragment();
+        let finish = self.commands.clone();
+        let copying = move || async move {
+            if simulated() {
+                sleep(SIMULATED_COPY).await;
+            } else {
+                lower_priority();
+            }
+            // If the flusher has ended, the copy removes its files and the caller's channel closes.
+            finish.send(Command::Copied(copy.copy(), answer));
+        };
+        if let Err(error) = blocking::start("defragment", copying) {
+            tracing::error!(%error, "could not start a thread for a defragmentation");
+        }
+    }
+
+    fn install(&mut self, imported: Imported) -> io::Result<()> {
+        let installed = io_result(self.flusher.install(imported))?;
+        self.flushed = installed.position;
+        *self.shared.last_flush.lock() = installed.applied;
+        Ok(())
+    }
+
+    fn start_would_be_slow(&self) -> bool {
+        self.flusher.checkpoint_is_due().unwrap_or_else(|error| {
+            tracing::debug!(%error, "could not count the rows of the store");
+            false
+        })
+    }
+
+    fn checkpoint(&mut self) {
+        self.checkpointed = Instant::now();
+        // Without a checkpoint the next start takes longer but yields the same state.
+        if let Err(error) = self.flusher.checkpoint() {
+            tracing::warn!(%error, "could not write a checkpoint of the index; the next start will take longer");
+        }
+    }
+
+    fn finish(mut self) {
+        match self.flush() {
+            Ok(()) => self.checkpoint(),
+            Err(error) => {
+                tracing::warn!(%error, "the final flush failed; the next start will replay the log")
+            }
+        }
+    }
+}
+
+/// Ends the process after a failed write: only a restart can find out what is on the disk.
+fn exit_on_failed_write(error: &FlushError) {
+    if let FlushError::Storage(error) = error {
+        halt(&error.to_string());
+    }
+}
+
+/// Converts the error for callers outside the store. Ends the process after a failed write.
+pub fn io_result<T>(result: Result<T, FlushError>) -> io::Result<T> {
+    result
+        .inspect_err(exit_on_failed_write)
+        .map_err(|error| match error {
+            FlushError::Full => io::Error::new(io::ErrorKind::StorageFull, error),
+            other => io::Error::other(other),
+        })
+}

@@ -1,0 +1,116 @@
+//! The retention of the log. The flusher consults it after each flush.
+
+use std::collections::VecDeque;
+
+use crate::position::Position;
+
+/// Decides how far to purge the log. It keeps the newest bytes for slow followers, and everything that is not flushed.
+pub(super) struct Retention {
+    keep_bytes: u64,
+    /// Flushed positions, each with the log's total bytes at that time; oldest first.
+    marks: VecDeque<(Position, u64)>,
+    /// The newest mark that is outside the retained bytes.
+    purgeable: (Position, u64),
+    /// The last position that was reported as purgeable.
+    reported: (Position, u64),
+    /// The size of a log segment. Reporting is worthwhile once this many bytes can be purged.
+    step_bytes: u64,
+}
+
+impl Retention {
+    /// The smallest number of entries worth a purge, because a purge costs a log record and several messages inside
+    /// openraft.
+    const STEP: Position = 256;
+
+    /// Entries before `purgeable` may be purged at once. Otherwise a member that restarts often would never purge.
+    pub(super) fn new(keep_bytes: u64, step_bytes: u64, purgeable: Position) -> Self {
+        Self {
+            keep_bytes,
+            marks: VecDeque::new(),
+            purgeable: (purgeable, 0),
+            reported: (0, 0),
+            step_bytes,
+        }
+    }
+
+    /// Returns the position up to which to purge. It advances only in steps that are worth a purge.
+    pub(super) fn purgeable(&mut self, flushed: Position, log_bytes: u64) -> Position {
+        self.marks.push_back((flushed, log_bytes));
+        while let Some(&(position, at)) = self.marks.front()
+            && log_bytes - at >= self.keep_bytes
+        {
+            self.purgeable = (position, at);
+            self.marks.pop_front();
+        }
+        let (position, at) = self.purgeable;
+        if position - self.reported.0 >= Self::STEP || at - self.reported.1 >= self.step_bytes {
+            self.reported = self.purgeable;
+        }
+        self.reported.0
+    }
+
+    /// Like `purgeable`, for a full disk: purges everything that the store has.
+    pub(super) fn all(&mut self, flushed: Position, log_bytes: u64) -> Position {
+        self.marks.clear();
+        self.purgeable = (flushed, log_bytes);
+        self.reported = self.purgeable;
+        flushed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_bytes_of_the_log_are_retained_for_slow_followers() {
+        let mut retention = Retention {
+            keep_bytes: 100,
+            marks: VecDeque::new(),
+            purgeable: (3, 0),
+            reported: (3, 0),
+            step_bytes: 1,
+        };
+        let steps = [
+            (5, 40, 3),
+            (9, 90, 3),
+            (20, 139, 3),
+            (21, 140, 5),
+            (30, 400, 21),
+            (31, 401, 21),
+        ];
+        for (flushed, log_bytes, expected) in steps {
+            assert_eq!(
+                retention.purgeable(flushed, log_bytes),
+                expected,
+                "at {flushed}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_purge_waits_for_many_entries_or_a_segment_unless_the_disk_is_full() {
+        let mut retention = Retention {
+            keep_bytes: 0,
+            marks: VecDeque::new(),
+            purgeable: (0, 0),
+            reported: (0, 0),
+            step_bytes: 1000,
+        };
+        let steps = [
+            (255, 10, 0),
+            (256, 20, 256),
+            (300, 1019, 256),
+            (301, 1020, 301),
+        ];
+        for (flushed, log_bytes, expected) in steps {
+            assert_eq!(
+                retention.purgeable(flushed, log_bytes),
+                expected,
+                "at {flushed}"
+            );
+        }
+        assert_eq!(retention.all(302, 1021), 302);
+        assert_eq!(retention.purgeable(303, 1022), 302);
+    }
+}

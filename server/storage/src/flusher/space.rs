@@ -1,0 +1,101 @@
+//! Handles a full disk or a full store. It releases the ballast and the store's reserve, so that waiting writes can finish,
+//! and raises the alarm NOSPACE. While the alarm is raised, only requests that free space are accepted. Owned by the
+//! flusher.
+
+use std::sync::Arc;
+
+use keystead_mvcc as mvcc;
+
+use super::host::Host;
+use crate::data_dir::Ballast;
+
+/// Watches the free space; see the module's documentation.
+pub(super) struct Space {
+    ballast: Ballast,
+    host: Arc<dyn Host>,
+    /// Whether a write failed for lack of space and none succeeded since.
+    writes_fail: bool,
+    /// Whether space ran out and the reserves are not restored yet.
+    scarce: bool,
+    /// Whether the alarm must be raised and is not raised yet.
+    alarm_pending: bool,
+    /// The alarm is raised while less than this is free, because everything that waits for a flush may need it.
+    min_free_bytes: u64,
+}
+
+impl Space {
+    pub(super) fn new(ballast: Ballast, min_free_bytes: u64, host: Arc<dyn Host>) -> Self {
+        let mut space = Self {
+            ballast,
+            host,
+            writes_fail: false,
+            scarce: false,
+            alarm_pending: false,
+            min_free_bytes,
+        };
+        space.reserve();
+        space
+    }
+
+    /// Reserves as much disk space as the log's size requires. While writes fail, the ballast is not created again: if the log
+    /// has a disk of its own, the ballast would be created and removed in turn. Returns whether the space is reserved.
+    pub(super) fn reserve(&mut self) -> bool {
+        !self.writes_fail && self.ballast.reserve(self.host.ballast_bytes())
+    }
+
+    /// Handles a write that failed for lack of space. Returns whether a reserve was released, so that the write can be
+    /// retried at once.
+    pub(super) fn on_disk_full(&mut self, flusher: &mut mvcc::Flusher) -> bool {
+        let ballast = self.ballast.release();
+        let reserve = flusher.open_reserve();
+        self.scarce = true;
+        if !std::mem::replace(&mut self.writes_fail, true) {
+            tracing::error!(
+                ballast,
+                "no space is left on the disk or in the store: raising NOSPACE; free space, or delete keys, compact and \
+                 defragment, then disarm the alarm"
+            );
+        }
+        self.alarm_pending = true;
+        self.raise_alarm();
+        ballast || reserve
+    }
+
+    /// Handles a successful write.
+    pub(super) fn on_success(&mut self, flusher: &mvcc::Flusher) {
+        if std::mem::take(&mut self.writes_fail) {
+            tracing::warn!("writes that had waited for disk space succeeded");
+        }
+        self.refresh(flusher);
+    }
+
+    /// Checks the free space again without a write.
+    pub(super) fn refresh(&mut self, flusher: &mvcc::Flusher) {
+        let to_spare = self.reserve() && !flusher.reserve_is_open();
+        // The alarm may have been raised before the last restart.
+        self.scarce = !to_spare && (self.scarce || self.host.alarm_is_raised());
+        // If an operator disarms the alarm while there is too little space, it must be raised again: the next writes would
+        // find neither space nor a reserve.
+        self.alarm_pending |= self.scarce && self.free_bytes(flusher) < self.min_free_bytes;
+        self.raise_alarm();
+    }
+
+    /// The bytes that the store can still write: free pages in its file, and what the file may grow by.
+    fn free_bytes(&self, flusher: &mvcc::Flusher) -> u64 {
+        let on_disk = self.ballast.room().saturating_add(flusher.free_in_file());
+        on_disk.min(flusher.free_in_map())
+    }
+
+    /// Whether to avoid using disk space that is not essential.
+    pub(super) fn is_scarce(&self) -> bool {
+        self.scarce
+    }
+
+    /// Proposes the alarm until it is raised. A single proposal could be refused, for example without a leader.
+    fn raise_alarm(&mut self) {
+        self.alarm_pending = self.alarm_pending && !self.host.alarm_is_raised();
+        if self.alarm_pending {
+            self.host.propose_alarm();
+        }
+    }
+}
