@@ -69,13 +69,18 @@ double seconds(void) {
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
+// Below the ports that the system assigns, so that no other program takes one that a test has found free.
 int free_port(void) {
-    struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    socklen_t len = sizeof any;
+    enum { FIRST = 31500, PORTS = 1200 };
+    static unsigned tried;
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
     int listener = socket(AF_INET, SOCK_STREAM, 0);
-    check(bind(listener, (struct sockaddr *)&any, len) == 0 && getsockname(listener, (struct sockaddr *)&any, &len) == 0);
+    do {
+        check(tried < PORTS);
+        address.sin_port = htons((uint16_t)(FIRST + ((unsigned)getpid() * 37 + tried++) % PORTS));
+    } while (bind(listener, (struct sockaddr *)&address, sizeof address) != 0);
     close(listener);
-    return ntohs(any.sin_port);
+    return ntohs(address.sin_port);
 }
 
 void pause_child(pid_t child) {

@@ -1,5 +1,7 @@
 """Starts members for tests: Keystead, and real etcd if tests/oracle/build has built it."""
 
+import contextlib
+import itertools
 import os
 import pathlib
 import signal
@@ -10,12 +12,18 @@ import keystead
 
 REPOSITORY = pathlib.Path(__file__).parents[3]
 ETCD = REPOSITORY / "tests/oracle/bin/etcd"
+# Below the ports that the system assigns, so that no other program takes one that a test has found free.
+PORTS = range(30_000, 31_500)
+port_offsets = itertools.count(os.getpid() * 37)
 
 
 def free_port():
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return listener.getsockname()[1]
+    for _ in PORTS:
+        port = PORTS[next(port_offsets) % len(PORTS)]
+        with socket.socket() as listener, contextlib.suppress(OSError):
+            listener.bind(("127.0.0.1", port))
+            return port
+    raise RuntimeError("no port is free")
 
 
 def stop(process):
