@@ -30,6 +30,7 @@ use crate::member_changes::{self, QueuedChange};
 use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
 use crate::service::Services;
+use crate::snapshot::{RestoreError, adopt};
 use crate::watch::{HubQueue, Publisher};
 use crate::{compactor, corruption, member_attributes, open_files};
 
@@ -78,6 +79,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
+    /// The data that etcdutl has restored could not be converted.
+    #[error(transparent)]
+    Conversion(#[from] RestoreError),
     /// The directory is new, and the member's cluster could not be determined.
     #[error(transparent)]
     Bootstrap(BootstrapError),
@@ -146,7 +150,12 @@ impl RunningMember {
             (http, Traffic::Http),
             (metrics, Traffic::Metrics),
         ];
-        let stored = DataDir::identity(&config.data_dir)?;
+        let stored = match DataDir::identity(&config.data_dir) {
+            Err(DataDirError::Etcd { .. }) => {
+                Some(adopt(&config.data_dir, config.wal_dir.as_deref())?)
+            }
+            found => found?,
+        };
         let bootstrap = identify(&config.bootstrap(), stored, peer_tls.as_ref(), &interrupted)?;
         let identity = bootstrap.identity;
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use keystead_proto::etcdserverpb::RangeRequest;
-use keystead_tests::{Cluster, Kind, TINY_LIMITS, Unary, keystead};
+use keystead_tests::{Cluster, Kind, TINY_LIMITS, Unary, keystead, oracle};
 use tempfile::TempDir;
 
 use super::{restore, save};
@@ -41,13 +41,27 @@ async fn assert_recovered(cluster: &mut Cluster, revision: i64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_cluster_is_recovered_from_one_file() {
+    recover_with([&keystead(); 3]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_that_etcdutl_has_restored_form_a_cluster_with_the_others() {
+    if let Some(etcdutl) = oracle("etcdutl") {
+        recover_with([&etcdutl, &etcdutl, &keystead()]).await;
+    }
+}
+
+async fn recover_with(programs: [&PathBuf; 3]) {
     let (mut cluster, _directory, file, revision) = lost_cluster().await;
     let bump = ["--bump-revision", &BUMP.to_string(), "--mark-compacted"];
-    for member in 0..3 {
-        let restored = restore(&keystead(), cluster.member(member), &file, &bump);
+    for (member, program) in programs.into_iter().enumerate() {
+        let restored = restore(program, cluster.member(member), &file, &bump);
         assert!(restored.status.success(), "{restored:?}");
-        cluster.member(member).launch();
     }
+    // The last member must follow a leader that the first two have elected.
+    cluster.member(0).launch();
+    cluster.member(1).restart().await;
+    cluster.member(2).launch();
     assert_recovered(&mut cluster, revision + BUMP).await;
     let old = RangeRequest {
         revision,

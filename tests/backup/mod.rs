@@ -3,6 +3,7 @@
 mod cluster;
 mod damage;
 mod etcd;
+mod runbooks;
 
 use std::ffi::OsStr;
 use std::path::Path;

@@ -102,7 +102,7 @@ async fn the_log_stays_bounded_while_a_client_writes_without_pause() {
             compaction.send(s.channel()).await.expect("a compaction");
         }
     }
-    let log = size_bytes(&s.server().directory().join("data/wal"));
+    let log = size_bytes(&s.server().directory().join("data/member/wal"));
     assert!(log > 0, "the log must be in the data directory");
     assert!(
         written > 380 * MB && log < 300 * MB,
@@ -110,7 +110,7 @@ async fn the_log_stays_bounded_while_a_client_writes_without_pause() {
         written / MB,
         log / MB
     );
-    let all = log + size_bytes(&s.server().directory().join("data/store"));
+    let all = log + size_bytes(&s.server().directory().join("data/member/store"));
     assert!(
         all < 600 * MB,
         "{} MB written and compacted, {} MB stored",

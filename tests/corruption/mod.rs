@@ -99,7 +99,7 @@ fn alter_with_valid_checksums(kind: Kind, data: &Path) {
     match kind {
         // etcd's rows have no checksums.
         Kind::Etcd => alter_bytes(&data.join("member/snap/db")),
-        Kind::Keystead => alter_rows(&data.join("store")),
+        Kind::Keystead => alter_rows(&data.join("member/store")),
     }
 }
 
@@ -279,7 +279,7 @@ async fn a_row_with_a_wrong_checksum_is_refused_and_raises_an_alarm() {
         .await
         .expect("Keystead is always built");
     let alter = |_, data: &Path| {
-        let environments = fs::read_dir(data.join("store")).expect("a store");
+        let environments = fs::read_dir(data.join("member/store")).expect("a store");
         let files = environments.map(|it| it.expect("readable").path().join("data.mdb"));
         files
             .filter(|it| it.exists())

@@ -17,14 +17,14 @@ const ROUNDS: u64 = 3;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flipped_bit_in_the_log_is_detected_or_harmless() {
-    flip_and_check(|data| files_below(&data.join("wal"))).await;
+    flip_and_check(|data| files_below(&data.join("member/wal"))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flipped_bit_in_the_store_is_detected_or_harmless() {
     flip_and_check(|data| {
         let mut files = Vec::new();
-        for part in files_below(&data.join("store")) {
+        for part in files_below(&data.join("member/store")) {
             if part.is_dir() {
                 files.push(part.join("data.mdb"));
             }
@@ -36,7 +36,7 @@ async fn a_flipped_bit_in_the_store_is_detected_or_harmless() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flipped_bit_in_the_saved_index_is_detected_or_harmless() {
-    flip_and_check(|data| vec![data.join("store/index")]).await;
+    flip_and_check(|data| vec![data.join("member/store/index")]).await;
 }
 
 async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
@@ -58,7 +58,8 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
         fs::write(&file, content).expect("the copy is writable");
         // Without the saved index, the member reads all rows at its start.
         if random.one_in(2) {
-            fs::remove_file(damaged.join("store/index")).expect("a clean stop saves the index");
+            fs::remove_file(damaged.join("member/store/index"))
+                .expect("a clean stop saves the index");
         }
         let what = format!("bit {} of byte {} of {}", bit % 8, bit / 8, file.display());
         let mut server = Server::keystead_at(&damaged, &TINY_LIMITS);
@@ -109,7 +110,7 @@ async fn create_member(data: &Path, random: &mut Random) -> History {
     }
     server.terminate();
     // The reserved space has no data, but would be copied for every flip.
-    fs::remove_file(data.join("BALLAST")).ok();
+    fs::remove_file(data.join("member/BALLAST")).ok();
     history
 }
 

@@ -109,7 +109,7 @@ async fn copy_on_write_is_off_for_the_log_and_the_store() {
     let data = disk.path().join("data");
     let mut server = Server::keystead_at(&data, &LIMITS);
     server.restart().await;
-    for part in ["wal", "store"] {
+    for part in ["member/wal", "member/store"] {
         let directory = File::open(data.join(part)).expect("the member created it");
         let flags = ioctl_getflags(&directory).expect("btrfs has flags");
         assert!(flags.contains(IFlags::NOCOW), "{part}: {flags:?}");
@@ -120,12 +120,12 @@ async fn fill_and_recover(disk: &SmallDisk) {
     let data = disk.path().join("data");
     let mut server = Server::keystead_at(&data, &LIMITS);
     server.restart().await;
-    assert!(data.join("BALLAST").exists(), "{}", server.log());
+    assert!(data.join("member/BALLAST").exists(), "{}", server.log());
 
     let full = fill(&server).await;
     assert_eq!(revisions(&server).await, full, "reads must still work");
     assert!(
-        !data.join("BALLAST").exists(),
+        !data.join("member/BALLAST").exists(),
         "the reserved space must be in use"
     );
     server.kill();
@@ -152,7 +152,7 @@ async fn fill_and_recover(disk: &SmallDisk) {
     retry_while_busy(&server, put("after", "v")).await;
     wait_for_alarm(&server, false).await;
     let begin = Instant::now();
-    while !data.join("BALLAST").exists() {
+    while !data.join("member/BALLAST").exists() {
         assert!(begin.elapsed() < TIMEOUT, "{}", server.log());
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

@@ -65,7 +65,7 @@ pub fn oldest_segment(data: &Path) -> Option<u64> {
 
 /// The number in the name of each log segment, by the file's inode.
 fn segments(data: &Path) -> BTreeMap<u64, u64> {
-    let entries = fs::read_dir(data.join("wal")).into_iter().flatten();
+    let entries = fs::read_dir(data.join("member/wal")).into_iter().flatten();
     let segment = |entry: std::io::Result<fs::DirEntry>| {
         let entry = entry.ok()?;
         let name = entry.file_name().into_string().ok()?;
@@ -77,12 +77,15 @@ fn segments(data: &Path) -> BTreeMap<u64, u64> {
 
 impl Seen {
     fn at(data: &Path) -> Seen {
-        let pointer = fs::read_to_string(data.join("store/CURRENT")).unwrap_or_default();
-        let store = data.join("store").join(pointer.trim()).join("data.mdb");
+        let pointer = fs::read_to_string(data.join("member/store/CURRENT")).unwrap_or_default();
+        let store = data
+            .join("member/store")
+            .join(pointer.trim())
+            .join("data.mdb");
         Seen {
             segments: segments(data),
             store: content_hash(&store),
-            checkpoint: content_hash(&data.join("store/index")),
+            checkpoint: content_hash(&data.join("member/store/index")),
             pointer,
         }
     }

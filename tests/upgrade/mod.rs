@@ -1,5 +1,6 @@
 //! Members of different releases: the log holds only what all of them understand, and a member that is too old says so.
 
+mod directories;
 mod peer;
 mod rolling;
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{PutRequest, RangeRequest};
-use keystead_tests::{Cluster, Kind, Unary, eventually, is_long, keystead, skip};
+use keystead_tests::{Cluster, Kind, Server, Unary, eventually, is_long, keystead, skip};
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
@@ -60,6 +60,9 @@ async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
     for program in [keystead(), earlier.clone(), keystead()] {
         for member in 0..3 {
             block_in_place(|| cluster.member(member).terminate());
+            if program == earlier {
+                move_files_up(cluster.member(member));
+            }
             cluster.member(member).set_program(&program);
             cluster.member(member).restart().await;
             wait_for_writes(&acknowledged).await;
@@ -78,6 +81,7 @@ async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
     enabled.expect("all members are upgraded");
     cluster.assert_equal().await;
     block_in_place(|| cluster.member(2).terminate());
+    move_files_up(cluster.member(2));
     cluster.member(2).set_program(&earlier);
     let ended = cluster.member(2).try_restart().await;
     ended.expect_err("the earlier release refuses the data directory");
@@ -86,6 +90,14 @@ async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
         log.contains("of version 2, and this release reads version 1"),
         "{log}"
     );
+}
+
+/// The step that docs/upgrading.md asks for before a release that does not know the folder `member/`.
+fn move_files_up(server: &Server) {
+    let mut command = Command::new("sh");
+    command.args(["-c", "mv member/* . && rmdir member"]);
+    let moved = command.current_dir(server.flag("--data-dir")).status();
+    assert!(moved.expect("a shell").success());
 }
 
 async fn write(channel: Channel, member: usize, acknowledged: Acknowledged, stop: Arc<AtomicBool>) {

@@ -1,4 +1,5 @@
-//! Reads how far the log of an etcd member is. A member that was killed has entries in its log that its database lacks.
+//! Reads the log of an etcd member: how far it is, because a member that was killed has entries that its database lacks, and
+//! which cluster etcdutl has restored.
 //!
 //! ```text
 //! file     number 16 hexadecimal digits - first index 16 digits .wal
@@ -10,10 +11,18 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use keystead_bootstrap::Bootstrap;
+use keystead_proto::etcdserverpb::Member;
+use keystead_storage::data_dir::Identity;
 use prost::Message;
+use serde::Deserialize;
 
-/// The type of a record with a log entry.
+/// The types of records.
+const METADATA: i64 = 1;
 const ENTRY: i64 = 2;
+const SNAPSHOT: i64 = 5;
+/// The type of an entry that changes the members.
+const CONF_CHANGE: i32 = 1;
 /// A longer record is taken for the torn end of the log.
 const MAX_RECORD_BYTES: u64 = 1 << 30;
 
@@ -26,13 +35,109 @@ struct Record {
     data: Option<Vec<u8>>,
 }
 
-/// The message raftpb.Entry, without its type and term.
+/// The message raftpb.Entry.
 #[derive(Clone, PartialEq, Message)]
 struct Entry {
+    #[prost(int32, tag = "1")]
+    kind: i32,
+    #[prost(uint64, tag = "2")]
+    term: u64,
     #[prost(uint64, tag = "3")]
     index: u64,
     #[prost(bytes = "vec", optional, tag = "4")]
     data: Option<Vec<u8>>,
+}
+
+/// The message etcdserverpb.Metadata.
+#[derive(Clone, PartialEq, Message)]
+struct Metadata {
+    #[prost(uint64, tag = "1")]
+    member_id: u64,
+    #[prost(uint64, tag = "2")]
+    cluster_id: u64,
+}
+
+/// The index of the message walpb.Snapshot.
+#[derive(Clone, PartialEq, Message)]
+struct Snapshot {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+}
+
+/// The context of the message raftpb.ConfChange: an [`AddedMember`] in JSON.
+#[derive(Clone, PartialEq, Message)]
+struct ConfChange {
+    #[prost(bytes = "vec", tag = "4")]
+    context: Vec<u8>,
+}
+
+#[derive(Deserialize)]
+struct AddedMember {
+    id: u64,
+    name: String,
+    #[serde(rename = "peerURLs")]
+    peer_urls: Vec<String>,
+}
+
+/// The cluster of a log that is as etcdutl's restore leaves it: entries of term 1 that add the members, and a snapshot after the
+/// last of them. `None` for any other log, and for a directory without one.
+///
+/// # Errors
+/// An I/O error.
+pub fn founding(log: &Path) -> io::Result<Option<Bootstrap>> {
+    if !log.is_dir() {
+        return Ok(None);
+    }
+    let [only] = &files_with(log, 0)?[..] else {
+        return Ok(None);
+    };
+    let mut file = BufReader::new(File::open(only)?);
+    let (mut metadata, mut snapshot, mut members) = (None, None, Vec::new());
+    while let Some(record) = next(&mut file)? {
+        let data = &record.data.unwrap_or_default()[..];
+        match record.kind {
+            METADATA => metadata = Metadata::decode(data).ok(),
+            SNAPSHOT => snapshot = Snapshot::decode(data).ok(),
+            ENTRY => match founder(data) {
+                Some(member) => members.push(member),
+                None => return Ok(None),
+            },
+            _ => {}
+        }
+    }
+    let is_restored = snapshot.is_some_and(|snapshot| snapshot.index == members.len() as u64);
+    let is_founder = |own: &Metadata| members.iter().any(|member| member.id == own.member_id);
+    let own = metadata.filter(|own| is_restored && is_founder(own));
+    Ok(own.map(
+        |Metadata {
+             member_id,
+             cluster_id,
+         }| Bootstrap {
+            identity: Identity {
+                cluster_id,
+                member_id,
+            },
+            initial_members: members,
+        },
+    ))
+}
+
+/// The member that an entry of the first term adds.
+fn founder(entry: &[u8]) -> Option<Member> {
+    let entry = Entry::decode(entry).ok();
+    let entry = entry.filter(|entry| entry.kind == CONF_CHANGE && entry.term == 1)?;
+    let change = ConfChange::decode(&entry.data?[..]).ok()?;
+    let AddedMember {
+        id,
+        name,
+        peer_urls,
+    } = serde_json::from_slice(&change.context).ok()?;
+    Some(Member {
+        id,
+        name,
+        peer_urls,
+        ..Member::default()
+    })
 }
 
 /// Counts the entries with data after the index `applied`.
@@ -109,7 +214,12 @@ mod tests {
 
     fn record(index: u64, data: &[u8]) -> Vec<u8> {
         let data = Some(data.to_vec());
-        let entry = Entry { index, data }.encode_to_vec();
+        let entry = Entry {
+            index,
+            data,
+            ..Entry::default()
+        }
+        .encode_to_vec();
         let record = Record {
             kind: ENTRY,
             data: Some(entry),

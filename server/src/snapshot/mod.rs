@@ -3,10 +3,12 @@
 //! ```text
 //! save     store ─► buckets ─► bolt ─► the RPC Maintenance.Snapshot
 //! restore  file ─► bolt ─► buckets ─► a new data directory     `keystead snapshot restore`
+//! adopt    the same, in place, for what etcdutl has restored    a start
 //! status   file ─► bolt ─► buckets ─► counts and a hash        `keystead snapshot status`
 //! ```
 //! `bolt` knows pages, `buckets` etcd's records, `source` what may be wrong with a file. Everything here blocks.
 
+mod adopt;
 mod bolt;
 mod buckets;
 mod etcd_log;
@@ -17,6 +19,7 @@ mod save;
 mod source;
 mod status;
 
+pub(crate) use adopt::adopt;
 pub use progress::Progress;
 pub use restore::{Restore, RestoreError, Restored, restore};
 pub(crate) use save::{Snapshot, build};

@@ -32,9 +32,9 @@ const TRANSACTION_BYTES: usize = 8 << 20;
 const BATCH_BYTES: usize = 1 << 20;
 const WAITING_BATCHES: usize = 4;
 
-/// The limits of the log position of a restored store. A position of 1 is that of a member that starts without data.
-const FIRST_POSITION: u64 = 2;
-const MAX_POSITION: u64 = 1 << 62;
+/// The log position of every restored store. Members with equal data must begin at equal positions, and etcdutl does not keep that
+/// of the snapshot. A position of 1 is that of a member that starts without data.
+pub(super) const POSITION: u64 = 2;
 
 /// What to restore.
 #[derive(Clone, Debug, Default)]
@@ -95,6 +95,7 @@ pub fn restore(
     check_log_dir(config)?;
     let in_file = |problem: FileProblem| problem.of(&what.file);
     let source = &Source::open(&what.file, progress).map_err(in_file)?;
+    source.check_log().map_err(in_file)?;
     let digest = match what.skip_hash_check {
         true => None,
         false => source.digest().map_err(in_file)?,
@@ -111,19 +112,19 @@ pub fn restore(
         (built, verified)
     });
     // Damage in a page is reported first, because it has a place.
-    let (restored, position) = built?;
+    let restored = built?;
     verified.map_err(in_file)?;
-    dir.finish(position)?;
+    dir.finish(POSITION)?;
     Ok(restored)
 }
 
-/// Builds the store in `dir`. Returns what it has, and its log position.
-fn build(
+/// Builds the store in `dir`. Returns what it has.
+pub(super) fn build(
     source: &Source,
     what: &Restore,
     founding: Bootstrap,
     dir: &Path,
-) -> Result<(Restored, u64), RestoreError> {
+) -> Result<Restored, RestoreError> {
     let read = read_changes(source, dir);
     let (mut facts, replaced) = read.map_err(|problem| problem.of(&what.file))?;
     let options = Options {
@@ -141,7 +142,7 @@ fn build(
     facts.tables.members = founding.initial_members;
     store.finish(&cut, &facts.tables.entries())?;
     let revision = cut.revision;
-    Ok((Restored { revision, keys }, cut.position))
+    Ok(Restored { revision, keys })
 }
 
 /// As in etcdutl, the directory for the log must be new. The first start creates the log.
@@ -160,7 +161,6 @@ fn check_log_dir(config: &Config) -> Result<(), RestoreError> {
 /// Reads everything but the values, with temporary files in `dir`.
 fn read_changes(source: &Source, dir: &Path) -> Result<(Facts, Replaced), FileProblem> {
     let facts = source.buckets.facts()?;
-    source.check_log(facts.applied.0)?;
     let mut changes = Changes::new(dir, source.buckets.size_bytes())?;
     source
         .buckets
@@ -246,15 +246,13 @@ fn cut(facts: &Facts, last: i64, founding: &Bootstrap) -> Cut {
         .scheduled_compaction
         .unwrap_or(-1)
         .max(physically_compacted);
-    // The log continues where that of the snapshot's member was.
-    let position = facts.applied.0.clamp(FIRST_POSITION, MAX_POSITION);
     Cut {
         // A compaction up to the last revision may have removed its row.
         revision: last.max(compacted).max(1),
         compacted,
         physically_compacted,
-        position,
-        applied: Some(first_applied_state(&founding.initial_members, position)),
+        position: POSITION,
+        applied: Some(first_applied_state(&founding.initial_members, POSITION)),
     }
 }
 

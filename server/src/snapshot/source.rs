@@ -16,7 +16,7 @@ use super::progress::Progress;
 
 /// Where an etcd member has its database and its log, in its data directory.
 const DATABASE: &str = "member/snap/db";
-const LOG: &str = "member/wal";
+pub(super) const LOG: &str = "member/wal";
 
 const DIGEST_BYTES: usize = 32;
 /// All pages have a multiple of this length, so the rest shows whether a digest follows them.
@@ -153,11 +153,11 @@ impl Source {
         })
     }
 
-    /// Checks that the database of a member has everything that its log has up to `applied`.
+    /// Checks that the database of a member has everything that its log has.
     ///
     /// # Errors
     /// [`FileProblem::Behind`], [`FileProblem::NoLog`] and [`FileProblem::Damage`].
-    pub fn check_log(&self, applied: u64) -> Result<(), FileProblem> {
+    pub fn check_log(&self) -> Result<(), FileProblem> {
         let Some(member) = &self.member else {
             return Ok(());
         };
@@ -165,6 +165,7 @@ impl Source {
         if !log.is_dir() {
             return Err(FileProblem::NoLog);
         }
+        let (applied, _) = self.buckets.facts()?.applied;
         match etcd_log::entries_after(&log, applied)? {
             0 => Ok(()),
             missing => Err(FileProblem::Behind(missing)),

@@ -22,7 +22,7 @@ pub const MEMBER: Group = Group {
         flag(
             "wal-dir",
             Kind::Text,
-            "<data-dir>/wal",
+            "<data-dir>/member/wal",
             "Directory of the write-ahead log, for example on a disk of its own",
         ),
         flag(

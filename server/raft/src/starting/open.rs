@@ -123,6 +123,7 @@ pub(crate) async fn open(config: &Config, log: Log) -> Result<Parts, StartError>
 }
 
 async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
+    DataDir::prepare(&config.data_dir, config.wal_dir.as_deref())?;
     let data_dir = DataDir::open(&config.data_dir, config.identity)?;
     make_space_for_store(config);
     let (files, log_options) = match log {
@@ -224,7 +225,7 @@ fn log_files(
     data_dir: &DataDir,
 ) -> Result<(Arc<dyn Files>, wal::Options), StartError> {
     let files = wal::Disk::open(&wal_dir(config, data_dir)?)
-        .map_err(|source| data_dir.failed("open wal", source))?;
+        .map_err(DataDirError::io(&config.data_dir, "open wal"))?;
     let options = wal::Options {
         first_segment_bytes: config.wal_first_segment_bytes,
         segment_bytes: config.wal_segment_bytes,
@@ -238,8 +239,10 @@ fn wal_dir(config: &Config, data_dir: &DataDir) -> Result<PathBuf, StartError> {
     let Some(own) = &config.wal_dir else {
         return Ok(data_dir.wal());
     };
-    keystead_storage::data_dir::make(own)
-        .map_err(|source| data_dir.failed("make the directory of the log for", source))?;
+    keystead_storage::data_dir::make(own).map_err(DataDirError::io(
+        &config.data_dir,
+        "make the directory of the log",
+    ))?;
     Ok(own.clone())
 }
 

@@ -377,7 +377,7 @@ fn a_kill_between_installing_a_store_and_purging_the_log_is_survived() {
     let mut cluster = Cluster::started(3);
     let away = cluster.follower();
     cluster.kill(away);
-    let dir = cluster.config(away).data_dir;
+    let dir = cluster.config(away).data_dir.join("member");
     let before = cluster.tmp.path().join("before");
     copy_files(&dir.join("wal"), &before);
     fill(&cluster, 0);

@@ -130,7 +130,7 @@ fn an_incomplete_last_batch_is_dropped_and_acknowledged_writes_stay() {
     propose(&consensus, vec![put("k", "v")]);
     kill(consensus);
     // Half of a batch after the last complete one, as after a power cut during a write.
-    for file in fs::read_dir(quiet().data_dir.join("wal")).unwrap() {
+    for file in fs::read_dir(quiet().data_dir.join("member/wal")).unwrap() {
         let path = file.unwrap().path();
         let bytes = fs::read(&path).unwrap();
         let end = bytes
@@ -215,7 +215,7 @@ fn a_store_without_its_log_and_a_log_without_its_store_are_refused() {
         consensus.counters().log.purges > 0
     });
     stop(consensus);
-    let data = config(tmp.path()).data_dir;
+    let data = config(tmp.path()).data_dir.join("member");
     let sentence = |part: &str| {
         let (here, away) = (data.join(part), tmp.path().join("away"));
         fs::rename(&here, &away).unwrap();

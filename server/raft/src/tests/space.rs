@@ -47,7 +47,7 @@ impl SmallDisk {
 
     /// Waits until the log has its next segment, then fills the disk except for a few pages.
     fn fill(&self, segment_bytes: u64) {
-        let segment = self.path().join("data/wal/0000000000000002.wal");
+        let segment = self.path().join("data/member/wal/0000000000000002.wal");
         eventually("the log has its next segment", || {
             std::fs::metadata(&segment).is_ok_and(|file| file.len() == segment_bytes)
         });
@@ -57,7 +57,7 @@ impl SmallDisk {
     /// Fills the disk at once, including the space that the ballast reserved.
     fn fill_all(&self) {
         self.take_room("filler");
-        std::fs::remove_file(self.path().join("data/BALLAST")).unwrap();
+        std::fs::remove_file(self.path().join("data/member/BALLAST")).unwrap();
         self.take_room("more");
     }
 
@@ -200,7 +200,7 @@ fn a_full_disk_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
         let Some(disk) = SmallDisk::mount(40) else {
             return;
         };
-        let ballast = disk.path().join("data/BALLAST");
+        let ballast = disk.path().join("data/member/BALLAST");
         let (consensus, reader) = start(Config {
             wal_first_segment_bytes,
             ..small(disk.path())
@@ -262,7 +262,7 @@ fn a_start_without_space_for_the_log_is_refused_and_succeeds_once_there_is_space
     });
     kill(consensus);
     // Nothing was flushed, so a new log matches the store.
-    let wal = disk.path().join("data/wal");
+    let wal = disk.path().join("data/member/wal");
     std::fs::remove_dir_all(&wal).unwrap();
     std::fs::create_dir(&wal).unwrap();
     disk.fill_all();
@@ -280,13 +280,13 @@ fn a_start_on_an_almost_full_disk_removes_the_ballast_before_it_opens_the_store(
     let (consensus, _) = start(config(tmp.path()));
     stop(consensus);
     let data = config(tmp.path()).data_dir;
-    assert!(data.join("BALLAST").exists());
+    assert!(data.join("member/BALLAST").exists());
     // This start ends before the store's files are mapped, and for another reason than a full disk.
-    std::fs::remove_file(data.join("store/CURRENT")).unwrap();
+    std::fs::remove_file(data.join("member/store/CURRENT")).unwrap();
     let refused = try_start(on_an_almost_full_disk(config(tmp.path()))).err();
     let not_a_store = matches!(refused, Some(StartError::Store(OpenError::NotAStore(_))));
     assert!(not_a_store, "{refused:?}");
-    assert!(!data.join("BALLAST").exists());
+    assert!(!data.join("member/BALLAST").exists());
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn a_start_in_a_running_members_directory_leaves_its_ballast() {
     let refused = Consensus::start(second, Vec::new(), Arc::new(NoObserver)).err();
     let in_use = matches!(refused, Some(StartError::DataDir(DataDirError::InUse(_))));
     assert!(in_use, "{refused:?}");
-    assert!(config(tmp.path()).data_dir.join("BALLAST").exists());
+    assert!(config(tmp.path()).data_dir.join("member/BALLAST").exists());
     stop(consensus);
 }
 

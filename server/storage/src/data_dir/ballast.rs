@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::io::Errno;
 
-const NAME: &str = "BALLAST";
+use super::names::{BALLAST, MEMBER};
 
 /// The ballast of one data directory.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ impl Ballast {
     /// The ballast in `data_dir`, whether it exists or not.
     pub fn of(data_dir: &Path) -> Self {
         Self {
-            path: data_dir.join(NAME),
+            path: data_dir.join(MEMBER).join(BALLAST),
             impossible: false,
         }
     }
@@ -99,12 +99,18 @@ mod tests {
 
     const KIB: u64 = 1 << 10;
 
+    fn data_dir() -> tempfile::TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join(MEMBER)).unwrap();
+        dir
+    }
+
     #[test]
     fn the_ballast_reserves_space_until_it_is_released() {
-        let tmp = tempfile::tempdir().unwrap();
+        let tmp = data_dir();
         let mut ballast = Ballast::of(tmp.path());
         assert!(ballast.reserve(KIB << 10));
-        let file = fs::metadata(tmp.path().join(NAME)).unwrap();
+        let file = fs::metadata(tmp.path().join(MEMBER).join(BALLAST)).unwrap();
         assert!(file.blocks() * 512 >= KIB << 10, "its space is reserved");
         assert!(ballast.release());
         assert!(!ballast.release() && ballast.size_bytes() == 0);
@@ -112,15 +118,15 @@ mod tests {
 
     #[test]
     fn a_disk_with_less_than_twice_the_space_gets_no_ballast() {
-        let tmp = tempfile::tempdir().unwrap();
+        let tmp = data_dir();
         let mut ballast = Ballast::of(tmp.path());
         assert!(!ballast.reserve(1 << 60) && !ballast.release());
     }
 
     #[test]
     fn a_ballast_grows_in_place_and_never_shrinks() {
-        let tmp = tempfile::tempdir().unwrap();
-        let path = tmp.path().join(NAME);
+        let tmp = data_dir();
+        let path = tmp.path().join(MEMBER).join(BALLAST);
         // What a crash left of a larger one, or an earlier member with a smaller log.
         fs::write(&path, "short").unwrap();
         let number = fs::metadata(&path).unwrap().ino();

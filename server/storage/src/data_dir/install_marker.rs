@@ -8,9 +8,8 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::names::{INSTALLING, MEMBER};
 use crate::position::Position;
-
-pub(super) const NAME: &str = "INSTALLING";
 
 /// The marker of one data directory.
 pub struct InstallMarker {
@@ -23,7 +22,7 @@ impl InstallMarker {
     /// The marker in `data_dir`, whether it exists or not.
     pub fn of(data_dir: &Path) -> Self {
         Self {
-            dir: data_dir.to_owned(),
+            dir: data_dir.join(MEMBER),
             position: AtomicU64::new(0),
         }
     }
@@ -66,7 +65,7 @@ impl InstallMarker {
     }
 
     fn path(&self) -> PathBuf {
-        self.dir.join(NAME)
+        self.dir.join(INSTALLING)
     }
 }
 
@@ -77,6 +76,7 @@ mod tests {
     #[test]
     fn the_marker_survives_a_restart_until_the_log_was_purged() {
         let tmp = tempfile::tempdir().unwrap();
+        fs::create_dir(tmp.path().join(MEMBER)).unwrap();
         let install_marker = InstallMarker::of(tmp.path());
         assert_eq!(install_marker.announced(), None);
         assert!(!install_marker.is_passed(7));
@@ -87,7 +87,7 @@ mod tests {
         assert!(!install_marker.is_passed(8), "once");
         install_marker.forget();
         assert_eq!(install_marker.announced(), None);
-        fs::write(tmp.path().join(NAME), "12").unwrap();
+        fs::write(install_marker.path(), "12").unwrap();
         assert_eq!(install_marker.announced(), None, "an incomplete marker");
     }
 }

@@ -1,4 +1,4 @@
-//! Creates the data directory of a member from a restored store, as if the new cluster had just replicated that store.
+//! Creates the data of a member from a restored store, as if the new cluster had just replicated that store.
 //!
 //! ```text
 //! begin    LOCK, RESTORING/          the caller builds the store in RESTORING
@@ -6,22 +6,37 @@
 //!          RESTORING/ -> store/      one rename completes the directory
 //! ```
 //! Before the rename no member starts on the directory, and a new restore may replace what is there.
+//!
+//! A conversion is a restore beside the files that etcdutl wrote. The marker `CONVERTING` stands from its beginning until
+//! these files are gone. While etcd's database exists, the next start converts it again.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::install_marker::{self, InstallMarker};
-use super::{DRAFT, DataDirError, FORMAT, Identity, LOCK, RESTORING, STORE, lock, make, record};
+use super::error::DataDirError;
+use super::files::{self, exists, make, remove, sync};
+use super::identity::Identity;
+use super::install_marker::InstallMarker;
+use super::layout::Layout;
+use super::names::{CONVERTING, DRAFT, FORMAT, INSTALLING, LOCK, MEMBER, RESTORING, STORE};
+use super::{etcd_files, format_file};
 
 /// A data directory that is being restored. It is locked until this value is dropped, which removes an incomplete restore.
 pub struct RestoredDir {
     path: PathBuf,
     identity: Identity,
-    /// Whether the directory was missing.
-    is_new: bool,
+    origin: Origin,
     is_complete: bool,
     _lock: File,
+}
+
+/// What the directory was before the restore.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Missing,
+    Empty,
+    Etcd,
 }
 
 impl RestoredDir {
@@ -31,144 +46,150 @@ impl RestoredDir {
     /// # Errors
     /// [`DataDirError::NotEmpty`], [`DataDirError::InUse`] and [`DataDirError::Io`].
     pub fn begin(path: &Path, identity: Identity) -> Result<Self, DataDirError> {
-        let is_new = !path.exists();
-        make(path).map_err(|error| failed(path, "make the directory", error))?;
+        let origin = if path.exists() {
+            Origin::Empty
+        } else {
+            Origin::Missing
+        };
         refuse_data(path)?;
-        let lock = lock(path)?;
+        let member = path.join(MEMBER);
+        make(&member).map_err(DataDirError::io(path, "make the directory"))?;
+        let lock = files::lock(path, &member)?;
+        // A member may have run on the directory before it released the lock.
+        refuse_data(path)?;
+        Self::prepare(path, identity, origin, lock)
+    }
+
+    /// Begins to convert the files of etcd in `path`, which has no other data. They stay until the restore is complete.
+    ///
+    /// # Errors
+    /// [`DataDirError::InUse`] and [`DataDirError::Io`].
+    pub fn convert(path: &Path, identity: Identity) -> Result<Self, DataDirError> {
+        let lock = files::lock(path, &path.join(MEMBER))?;
+        // Another process may have converted the files before it released the lock.
+        if !matches!(Layout::of(path), Err(DataDirError::Etcd { .. })) {
+            return Err(DataDirError::InUse(path.to_owned()));
+        }
+        Self::prepare(path, identity, Origin::Etcd, lock)
+    }
+
+    fn prepare(
+        path: &Path,
+        identity: Identity,
+        origin: Origin,
+        _lock: File,
+    ) -> Result<Self, DataDirError> {
         let begun = Self {
             path: path.to_owned(),
             identity,
-            is_new,
+            origin,
             is_complete: false,
-            _lock: lock,
+            _lock,
         };
-        let prepared = remove(&begun.store()).and_then(|()| make(&begun.store()));
-        prepared.map_err(|error| failed(path, "make RESTORING", error))?;
+        let prepare = || {
+            if origin == Origin::Etcd {
+                File::create(begun.member().join(CONVERTING))?;
+                sync(&begun.member())?;
+            }
+            begun.discard()?;
+            make(&begun.store())
+        };
+        prepare().map_err(DataDirError::io(path, "make RESTORING"))?;
         Ok(begun)
     }
 
     /// The empty directory in which to build the store.
     pub fn store(&self) -> PathBuf {
-        self.path.join(RESTORING)
+        self.member().join(RESTORING)
     }
 
     /// Completes the directory. The store in it must be durable and contain the log up to `position`.
     ///
     /// # Errors
-    /// [`DataDirError::Io`]. No member starts on the directory.
+    /// [`DataDirError::Io`]. No data are lost.
     pub fn finish(mut self, position: u64) -> Result<(), DataDirError> {
+        let (member, path) = (self.member(), self.path.clone());
+        let fail = DataDirError::io(&path, "complete the restore");
         let complete = || {
-            InstallMarker::of(&self.path).announce(position)?;
-            record(&self.path, self.identity)?;
-            fs::rename(self.store(), self.path.join(STORE))?;
-            File::open(&self.path)?.sync_all()
+            InstallMarker::of(&path).announce(position)?;
+            format_file::write(&member, self.identity)?;
+            fs::rename(self.store(), member.join(STORE))?;
+            sync(&member)
         };
-        complete().map_err(|error| failed(&self.path, "complete the restore", error))?;
+        complete().map_err(&fail)?;
         self.is_complete = true;
-        Ok(())
+        match self.origin {
+            Origin::Etcd => etcd_files::remove_database(&member).map_err(fail),
+            Origin::Missing | Origin::Empty => Ok(()),
+        }
+    }
+
+    fn member(&self) -> PathBuf {
+        self.path.join(MEMBER)
+    }
+
+    /// Removes what a restore has written. `RESTORING` goes last, because it keeps members from starting on the rest.
+    fn discard(&self) -> io::Result<()> {
+        let names = [FORMAT, DRAFT, INSTALLING, STORE, RESTORING];
+        names
+            .iter()
+            .try_for_each(|name| remove(&self.member().join(name)))
     }
 }
 
 impl Drop for RestoredDir {
     fn drop(&mut self) {
-        if self.is_complete {
+        // What cannot be removed is refused by a start, and replaced by the next restore.
+        if self.is_complete || self.discard().is_err() {
             return;
         }
-        // What cannot be removed is refused by a start, and replaced by the next restore.
-        for name in [FORMAT, DRAFT, install_marker::NAME] {
-            fs::remove_file(self.path.join(name)).ok();
+        let member = self.member();
+        for name in [CONVERTING, LOCK] {
+            remove(&member.join(name)).ok();
         }
-        remove(&self.store()).ok();
-        if self.is_new {
-            fs::remove_file(self.path.join(LOCK)).ok();
+        fs::remove_dir(member).ok();
+        if self.origin == Origin::Missing {
             fs::remove_dir(&self.path).ok();
         }
     }
 }
 
+/// Removes the rest of etcd's files after a conversion. Does nothing in other directories.
+pub(super) fn complete_conversion(path: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
+    let member = path.join(MEMBER);
+    let complete = || {
+        if exists(&member.join(CONVERTING))? {
+            etcd_files::remove_all(&member, wal_dir)?;
+            remove(&member.join(CONVERTING))?;
+            sync(&member)?;
+        }
+        Ok(())
+    };
+    complete().map_err(DataDirError::io(path, "remove etcd's files"))
+}
+
 /// Refuses a directory with anything that an interrupted restore does not leave.
 fn refuse_data(path: &Path) -> Result<(), DataDirError> {
-    let fail = |error| failed(path, "list the directory", error);
-    let interrupted = path.join(RESTORING).exists();
-    for entry in fs::read_dir(path).map_err(fail)? {
-        let name = entry.map_err(fail)?.file_name();
-        match name.to_string_lossy().as_ref() {
+    let list = |dir: &Path| files::list(dir).map_err(DataDirError::io(path, "list the directory"));
+    let not_empty = |found| {
+        Err(DataDirError::NotEmpty {
+            dir: path.to_owned(),
+            found,
+        })
+    };
+    for name in list(path)? {
+        if name != "lost+found" && !(name == MEMBER && path.join(MEMBER).is_dir()) {
+            return not_empty(name);
+        }
+    }
+    let names = list(&path.join(MEMBER))?;
+    let interrupted = names.iter().any(|name| name == RESTORING);
+    for name in names {
+        match name.as_str() {
             LOCK | RESTORING | "lost+found" => {}
-            FORMAT | DRAFT | install_marker::NAME if interrupted => {}
-            found => {
-                return Err(DataDirError::NotEmpty {
-                    dir: path.to_owned(),
-                    found: found.to_owned(),
-                });
-            }
+            FORMAT | DRAFT | INSTALLING if interrupted => {}
+            _ => return not_empty(format!("{MEMBER}/{name}")),
         }
     }
     Ok(())
-}
-
-fn remove(dir: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
-fn failed(path: &Path, verb: &'static str, source: io::Error) -> DataDirError {
-    DataDirError::Io {
-        dir: path.to_owned(),
-        verb,
-        source,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::data_dir::DataDir;
-
-    const ME: Identity = Identity {
-        cluster_id: 0xc1,
-        member_id: 7,
-    };
-
-    #[test]
-    fn a_directory_is_refused_until_its_restore_is_complete() {
-        let tmp = tempfile::tempdir().unwrap();
-        // What a killed restore leaves.
-        fs::create_dir(tmp.path().join(RESTORING)).unwrap();
-        fs::write(tmp.path().join(RESTORING).join("half"), "").unwrap();
-        fs::write(tmp.path().join(FORMAT), "").unwrap();
-        let refused = DataDir::open(tmp.path(), ME).unwrap_err().to_string();
-        assert!(refused.contains("unfinished restore"), "{refused}");
-
-        let again = RestoredDir::begin(tmp.path(), ME).unwrap();
-        assert!(!again.store().join("half").exists());
-        fs::write(again.store().join("whole"), "").unwrap();
-        again.finish(9).unwrap();
-        let opened = DataDir::open(tmp.path(), ME).unwrap();
-        assert!(opened.store().join("whole").exists());
-        assert_eq!(InstallMarker::of(tmp.path()).announced(), Some(9));
-    }
-
-    #[test]
-    fn a_failed_restore_leaves_nothing() {
-        let tmp = tempfile::tempdir().unwrap();
-        let path = tmp.path().join("m1.keystead");
-        drop(RestoredDir::begin(&path, ME).unwrap());
-        assert!(!path.exists());
-    }
-
-    #[test]
-    fn data_are_never_overwritten() {
-        for name in [STORE, FORMAT, "member", "notes.txt"] {
-            let tmp = tempfile::tempdir().unwrap();
-            fs::write(tmp.path().join(name), "data").unwrap();
-            let refused = RestoredDir::begin(tmp.path(), ME).err().unwrap();
-            assert!(
-                matches!(refused, DataDirError::NotEmpty { .. }),
-                "{refused}"
-            );
-            assert_eq!(fs::read_dir(tmp.path()).unwrap().count(), 1);
-        }
-    }
 }

@@ -1,0 +1,97 @@
+//! Operations on files and directories that are durable, or that may be repeated.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+use rustix::fs::{FlockOperation, IFlags, flock, ioctl_getflags, ioctl_setflags};
+
+use super::error::DataDirError;
+use super::names::LOCK;
+
+/// Creates a directory and its missing parents, and syncs their parents, so that the directory survives a power cut.
+pub fn make(path: &Path) -> io::Result<()> {
+    let missing = path.ancestors().take_while(|above| !above.is_dir());
+    let made = missing.count();
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    if made > 0 {
+        overwrite_in_place(path);
+    }
+    // Syncs at least one parent: an interrupted start may have created the directory without syncing it.
+    let parents = path.ancestors().skip(1).take(made.max(1));
+    for parent in parents {
+        let parent = match parent.as_os_str().is_empty() {
+            true => Path::new("."),
+            false => parent,
+        };
+        sync(parent)?;
+    }
+    Ok(())
+}
+
+/// Turns copy-on-write off for new files in this directory (btrfs), so that space reserved for the log stays reserved when it is
+/// overwritten. Other file systems refuse the flag and do not need it.
+fn overwrite_in_place(dir: &Path) {
+    let set = |dir: &File| ioctl_setflags(dir, ioctl_getflags(dir)? | IFlags::NOCOW);
+    if let Ok(dir) = File::open(dir) {
+        let _ = set(&dir);
+    }
+}
+
+/// Makes the names in a directory durable.
+pub(super) fn sync(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+/// Whether there is a file, a directory or a link of this name. An error is not taken for absence.
+pub(super) fn exists(path: &Path) -> io::Result<bool> {
+    match path.symlink_metadata() {
+        Ok(_) => Ok(true),
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) =>
+        {
+            Ok(false)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// The names in a directory; none if it is missing.
+pub(super) fn list(dir: &Path) -> io::Result<Vec<String>> {
+    if !exists(dir)? {
+        return Ok(Vec::new());
+    }
+    let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
+    fs::read_dir(dir)?.map(|entry| entry.map(name)).collect()
+}
+
+/// Removes a file or a whole directory, if it exists.
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => fs::remove_dir_all(path),
+        Ok(_) => fs::remove_file(path),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Locks the file `LOCK` in `folder` of the data directory `dir`, until the result is dropped.
+pub(super) fn lock(dir: &Path, folder: &Path) -> Result<File, DataDirError> {
+    let fail = DataDirError::io(dir, "lock the directory");
+    let file = OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .mode(0o600)
+        .open(folder.join(LOCK))
+        .map_err(&fail)?;
+    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(file),
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(DataDirError::InUse(dir.to_owned())),
+        Err(error) => Err(fail(error.into())),
+    }
+}

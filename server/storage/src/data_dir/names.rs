@@ -1,0 +1,13 @@
+//! The names in a data directory. The module above draws them.
+
+pub(super) const MEMBER: &str = "member";
+pub(super) const LOCK: &str = "LOCK";
+pub(super) const FORMAT: &str = "FORMAT";
+pub(super) const DRAFT: &str = "FORMAT.draft";
+pub(super) const BALLAST: &str = "BALLAST";
+pub(super) const INSTALLING: &str = "INSTALLING";
+pub(super) const RESTORING: &str = "RESTORING";
+pub(super) const CONVERTING: &str = "CONVERTING";
+pub(super) const MIGRATING: &str = "MIGRATING";
+pub(super) const WAL: &str = "wal";
+pub(super) const STORE: &str = "store";

@@ -1,0 +1,95 @@
+//! What etcd's runbooks do with the folder `member/`: they remove it, and replace it by one that etcdutl has restored.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use keystead_tests::{Server, Session, keystead, oracle};
+
+use super::{restore, save};
+use crate::conformance::requests::{get, put};
+
+/// A stopped member whose key `k` is `later`, and a snapshot in which it is `saved`.
+async fn with_snapshot() -> (Session, PathBuf) {
+    let mut s = Session::new(Server::keystead().await);
+    s.call(put("k", "saved")).await.expect("a put");
+    let file = s.server().directory().join("backup.db");
+    save(s.server(), &file);
+    s.call(put("k", "later")).await.expect("a put");
+    s.server().terminate();
+    (s, file)
+}
+
+fn member_folder(server: &Server) -> PathBuf {
+    Path::new(server.flag("--data-dir")).join("member")
+}
+
+/// Restores the member in another directory, and returns the folder `member/` there.
+fn restore_elsewhere(program: &Path, server: &mut Server, file: &Path, more: &[&str]) -> PathBuf {
+    let own = server.flag("--data-dir").to_owned();
+    server.set_flag("--data-dir", &format!("{own}.restored"));
+    let restored = restore(program, server, file, more);
+    assert!(restored.status.success(), "{restored:?}");
+    let folder = member_folder(server);
+    server.set_flag("--data-dir", &own);
+    folder
+}
+
+async fn value_after_start(s: &mut Session) -> Option<bytes::Bytes> {
+    s.server().restart().await;
+    let mut found = s.call(get("k")).await.expect("a range").kvs;
+    found.pop().map(|kv| kv.value)
+}
+
+#[tokio::test]
+async fn removing_the_folder_member_wipes_the_member() {
+    let (mut s, _) = with_snapshot().await;
+    fs::remove_dir_all(member_folder(s.server())).expect("the folder exists");
+    assert_eq!(value_after_start(&mut s).await, None);
+}
+
+#[tokio::test]
+async fn a_restored_folder_member_that_is_moved_in_is_served() {
+    for program in [Some(keystead()), oracle("etcdutl")].into_iter().flatten() {
+        let (mut s, file) = with_snapshot().await;
+        let restored = restore_elsewhere(&program, s.server(), &file, &[]);
+        let member = member_folder(s.server());
+        fs::remove_dir_all(&member).expect("the folder exists");
+        fs::rename(restored, &member).expect("moved");
+        assert_eq!(value_after_start(&mut s).await.expect("the key"), "saved");
+        assert!(!member.join("snap").exists(), "etcd's files are gone");
+        s.call(put("k", "new")).await.expect("a put");
+        s.server().kill();
+        assert_eq!(value_after_start(&mut s).await.expect("the key"), "new");
+    }
+}
+
+#[tokio::test]
+async fn etcdutl_may_restore_the_log_into_a_directory_of_its_own() {
+    let Some(etcdutl) = oracle("etcdutl") else {
+        return;
+    };
+    let (mut s, file) = with_snapshot().await;
+    let log = s.server().directory().join("wal").display().to_string();
+    s.server().wipe();
+    let restored = restore(&etcdutl, s.server(), &file, &["--wal-dir", &log]);
+    assert!(restored.status.success(), "{restored:?}");
+    s.server().set_flag("--wal-dir", &log);
+    assert_eq!(value_after_start(&mut s).await.expect("the key"), "saved");
+}
+
+#[tokio::test]
+async fn files_of_etcdutl_that_are_copied_beside_the_members_are_refused() {
+    let Some(etcdutl) = oracle("etcdutl") else {
+        return;
+    };
+    let (mut s, file) = with_snapshot().await;
+    let restored = restore_elsewhere(&etcdutl, s.server(), &file, &[]);
+    let snap = member_folder(s.server()).join("snap");
+    fs::rename(restored.join("snap"), &snap).expect("moved");
+    let ended = s.server().try_restart().await;
+    assert_eq!(ended.expect_err("the start is refused").code(), Some(1));
+    let log = s.server().log();
+    assert!(log.contains("holds two sets of data"), "{log}");
+    fs::remove_dir_all(snap).expect("removed");
+    assert_eq!(value_after_start(&mut s).await.expect("the key"), "later");
+}
