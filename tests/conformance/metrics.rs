@@ -7,7 +7,7 @@ use keystead_tests::{Kind, Server, Unary as _, http};
 
 use super::requests::{compact, delete, get, grant, put};
 
-/// Families of etcd without a counterpart, by the beginnings of their names. docs/monitoring.md gives the reasons.
+/// Families of etcd without a counterpart, by the beginnings of their names. docs/differences.md gives the reasons.
 const MISSING: [&str; 11] = [
     "go_",
     "promhttp_",

@@ -9,7 +9,7 @@ use keystead_harness::{oracle, seed, times};
 use keystead_tls::{Acceptor, Allowed, Connector, Handshakes, KeyPair, Settings, Socket};
 use serde_json::Value;
 
-/// Words of the refusals that docs/tls.md lists as differences from etcd.
+/// Words of the refusals that docs/differences.md lists.
 const ON_PURPOSE: [&str; 4] = [
     "RSA key of 1024 bits",
     "key of an unsupported type",
