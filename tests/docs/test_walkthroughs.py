@@ -1,0 +1,98 @@
+"""The README and the tutorial work as they are printed. `bindings/python/check` runs these tests.
+
+A `python` block is saved under the name in its first line. A `console` block is typed and compared in the terminal that
+its first line names. `sh` blocks are not run: they build and install what these tests use, or run the tests.
+"""
+
+import contextlib
+import os
+import re
+import socket
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from terminal import Terminal
+
+REPOSITORY = Path(__file__).parents[2]
+
+
+class Reader:
+    """Follows a page in an empty directory, where members and clients use free ports instead of the default ones."""
+
+    def __init__(self, home: Path, cleanup: contextlib.ExitStack) -> None:
+        self._cleanup = cleanup
+        self._terminals: dict[str, Terminal] = {}
+        self._directory = home / "tutorial"
+        self._directory.mkdir()
+        installed = Path(sys.executable).parent
+        (home / "keystead").symlink_to(Path(os.environ.get("KEYSTEAD_BIN", installed / "keystead")).resolve())
+        client, peer = self._reserve_url(), self._reserve_url()
+        self._environment = {
+            "PATH": f"{home}:{installed}:{os.environ['PATH']}",
+            "LC_ALL": "C.UTF-8",
+            "PYTHONWARNINGS": "error",
+            "ETCD_LISTEN_CLIENT_URLS": client,
+            "ETCD_ADVERTISE_CLIENT_URLS": client,
+            "ETCD_LISTEN_PEER_URLS": peer,
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS": peer,
+            "ETCDCTL_ENDPOINTS": client,
+            "ETCDCTL_COMMAND_TIMEOUT": "60s",
+        }
+        self._shown_as = {f" --endpoints {client}": "", client: "http://127.0.0.1:2379", str(home): "/home/you"}
+
+    def follow(self, page: str) -> None:
+        """Saves the page's programs and types its commands."""
+        blocks = re.findall(r"^```(\w*)\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
+        assert {language for language, _ in blocks} - {"sh", "python"} == {"console"}
+        for language, text in blocks:
+            lines = text.splitlines()
+            name = lines.pop(0).removeprefix("# ") if text.startswith("# ") else ""
+            if language == "python":
+                (self._directory / name).write_text(text)
+            elif language == "console":
+                for line in lines:
+                    self.terminal(name).follow(line)
+
+    def terminal(self, name: str) -> Terminal:
+        """Returns the terminal with this name, and opens it if it is new."""
+        if name not in self._terminals:
+            self._terminals[name] = Terminal(self._directory, self._environment, self._shown_as)
+            self._cleanup.callback(self._terminals[name].close)
+        return self._terminals[name]
+
+    def finish(self) -> None:
+        """Checks that every command has ended, without further output."""
+        for terminal in self._terminals.values():
+            terminal.wait_for_prompt()
+
+    def _reserve_url(self) -> str:
+        """The member can bind the port because this socket does not listen. The kernel gives it to no other program."""
+        reserved = self._cleanup.enter_context(socket.socket())
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        return f"http://127.0.0.1:{reserved.getsockname()[1]}"
+
+
+@pytest.fixture
+def reader(tmp_path: Path) -> Iterator[Reader]:
+    with contextlib.ExitStack() as cleanup:
+        yield Reader(tmp_path, cleanup)
+
+
+def test_the_tutorial_shows_what_happens(reader: Reader) -> None:
+    reader.follow((REPOSITORY / "docs/tutorial.md").read_text())
+    reader.finish()
+
+
+def test_the_readme_shows_what_happens(reader: Reader) -> None:
+    readme = (REPOSITORY / "README.md").read_text()
+    # The README starts its member on the line that installs it, and leaves the greeting to the tutorial.
+    assert " && keystead serve  " in readme
+    start = re.search(r"```console\n# terminal 1\n.*?```", (REPOSITORY / "docs/tutorial.md").read_text(), re.DOTALL)
+    assert start
+    reader.follow(start.group())
+    reader.follow(readme)
+    reader.terminal("terminal 1").follow("^C")
+    reader.finish()
