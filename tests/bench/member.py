@@ -1,0 +1,93 @@
+"""What `compare` and `headline` share: etcd's programs, and the process of one member."""
+
+import os
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+SKIPPED = 77
+QUOTA_BYTES = 8 << 30
+STOP_TIMEOUT_SECS = 60
+
+
+def build_oracle() -> Path:
+    """Returns the directory with etcd's programs. Ends the script as skipped if they cannot be had."""
+    built = subprocess.run([ROOT / "tests/oracle/build"], stdout=subprocess.PIPE, text=True)
+    if built.returncode == SKIPPED:
+        print("skipped: etcd is not installed")
+        sys.exit(SKIPPED)
+    built.check_returncode()
+    return Path(built.stdout.strip())
+
+
+def free_address() -> str:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{probe.getsockname()[1]}"
+
+
+def peer_urls(name: str, size: int) -> dict[str, str]:
+    """The names and peer URLs of a new cluster's members."""
+    return {f"{name}-{number}": f"http://{free_address()}" for number in range(size)}
+
+
+class Member:
+    """One member: etcd or Keystead, started with the same flags. `identity` is a certificate's file and its key's."""
+
+    def __init__(
+        self,
+        name: str,
+        command: list[str],
+        scratch: Path,
+        peers: dict[str, str] | None = None,
+        identity: tuple[str, str] | None = None,
+    ) -> None:
+        self.name = name
+        self.directory = scratch / name
+        self.log = scratch / f"{name}.log"
+        address = free_address()
+        peers = peers or {name: f"http://{free_address()}"}
+        client = f"{'https' if identity else 'http'}://{address}"
+        self.endpoint = client if identity else address
+        self.command = [
+            *command,
+            f"--name={name}",
+            f"--data-dir={self.directory}",
+            "--log-level=warn",
+            f"--listen-client-urls={client}",
+            f"--advertise-client-urls={client}",
+            f"--listen-peer-urls={peers[name]}",
+            f"--initial-advertise-peer-urls={peers[name]}",
+            "--initial-cluster=" + ",".join(f"{name}={peer}" for name, peer in peers.items()),
+            f"--quota-backend-bytes={QUOTA_BYTES}",
+        ]
+        if identity:
+            self.command += ["--cert-file", identity[0], "--key-file", identity[1]]
+        self.process: subprocess.Popen[bytes] | None = None
+
+    def launch(self) -> None:
+        with self.log.open("ab") as log:
+            self.process = subprocess.Popen(self.command, stdout=log, stderr=log)
+
+    def is_running(self) -> bool:
+        return self.process is not None and self.process.poll() is None
+
+    def stop(self, how: signal.Signals) -> None:
+        if self.process:
+            self.process.send_signal(how)
+            self.process.wait(STOP_TIMEOUT_SECS)
+
+    def kill(self) -> None:
+        self.stop(signal.SIGKILL)
+
+    def log_end(self) -> str:
+        return self.log.read_text(errors="replace")[-2000:]
+
+    def cpu_secs(self) -> float:
+        """The CPU time of the running process, in user mode and in the kernel."""
+        assert self.process
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
