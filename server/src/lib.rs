@@ -32,6 +32,7 @@ pub mod metrics;
 pub mod net;
 mod open_files;
 mod proposals;
+mod rpc;
 mod running_member;
 mod service;
 pub mod snapshot;

@@ -29,7 +29,7 @@ use crate::local_member::LocalMember;
 use crate::member_changes::{self, QueuedChange};
 use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
-use crate::service::Services;
+use crate::service::{Services, rpcs};
 use crate::snapshot::{RestoreError, adopt};
 use crate::watch::{HubQueue, Publisher};
 use crate::{compactor, corruption, member_attributes, open_files};
@@ -187,7 +187,13 @@ impl RunningMember {
             observer.peer_port.authentication_is_on();
         }
         lessor.adopt(|| reader.leases());
-        let metrics = Metrics::new(hub_queues.len(), config.extensive_metrics, lessor.clone());
+        let rpcs: Vec<_> = rpcs().collect();
+        let metrics = Metrics::new(
+            hub_queues.len(),
+            &rpcs,
+            config.extensive_metrics,
+            lessor.clone(),
+        );
         let export = config.traces.as_ref().map(Export::start).transpose()?;
         let (stop, stopping) = watch::channel(false);
         let member = Arc::new(LocalMember {

@@ -17,16 +17,23 @@ use http::{HeaderValue, Method, Response, StatusCode};
 
 use crate::local_member::LocalMember;
 use crate::net::{HttpRequest, ResponseBody, Traffic};
+use crate::rpc::Rpc;
 
 type Answer = Response<ResponseBody>;
+/// Returns the gRPC method for a path of the gateway below `/v3/`.
+type FindRpc = fn(&str) -> Option<&'static Rpc>;
 
 const PLAIN_TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Answers one request.
-pub(crate) async fn answer(member: Arc<LocalMember>, request: HttpRequest) -> Answer {
+pub(crate) async fn answer(
+    member: Arc<LocalMember>,
+    request: HttpRequest,
+    find_rpc: FindRpc,
+) -> Answer {
     if request.traffic == Traffic::Metrics {
-        return route(&member, request).await;
+        return route(&member, request, find_rpc).await;
     }
     if let Some(refusal) = access::refuse(&member, &request) {
         return refusal;
@@ -35,13 +42,13 @@ pub(crate) async fn answer(member: Arc<LocalMember>, request: HttpRequest) -> An
     let mut answer = if request.head.method == Method::OPTIONS {
         Response::new("".into())
     } else {
-        route(&member, request).await
+        route(&member, request, find_rpc).await
     };
     access::allow_origin(&mut answer, origin);
     answer
 }
 
-async fn route(member: &LocalMember, request: HttpRequest) -> Answer {
+async fn route(member: &LocalMember, request: HttpRequest, find_rpc: FindRpc) -> Answer {
     let head = &request.head;
     if let Some(redirect) = redirect::to_clean_path(head) {
         return redirect;
@@ -62,7 +69,7 @@ async fn route(member: &LocalMember, request: HttpRequest) -> Answer {
         "/version" => pages::version(member, head),
         "/debug/vars" => pages::variables(member, head),
         path if member.config.grpc_gateway && gateway::serves(path) => {
-            gateway::answer(request, member.config.max_message_bytes()).await
+            gateway::answer(request, find_rpc, member.config.max_message_bytes()).await
         }
         _ => not_found(),
     }

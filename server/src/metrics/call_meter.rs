@@ -10,11 +10,12 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use keystead_traces::{CallSpan, Traces};
 
-use super::calls::{RANGE, ShardCalls, UNARY};
+use super::calls::ShardCalls;
 use super::slow_request::{self, Stats};
 use crate::config::WarnAfter;
 use crate::error::Code;
 use crate::net::grpc::PREFIX_BYTES;
+use crate::rpc::{KvOperation, Streaming};
 
 /// Counts the calls of one client connection.
 pub struct ClientMeter {
@@ -48,7 +49,7 @@ impl ClientMeter {
         headers: &HeaderMap,
         began: Instant,
     ) -> CallMeter {
-        let method = self.calls.paths.iter().position(|known| known == path);
+        let method = self.calls.methods.iter().position(|it| it.rpc.path == path);
         let counted = method.map(|method| {
             self.calls.methods[method].started.add(1);
             Counted {
@@ -99,7 +100,8 @@ impl CallMeter {
         if let Some(counted) = &self.0 {
             let version = version.map_or(&b"unknown"[..], HeaderValue::as_bytes);
             let calls = &counted.client.calls;
-            calls.count_version(version, calls.methods[counted.method].kind == UNARY);
+            let streaming = calls.methods[counted.method].rpc.streaming;
+            calls.count_version(version, streaming == Streaming::Neither);
         }
     }
 
@@ -153,15 +155,16 @@ impl Counted {
         if let Some(durations) = &counts.durations {
             durations.observe_duration(took);
         }
-        let path = &calls.paths[self.method];
-        if path == RANGE {
+        let rpc = counts.rpc;
+        if rpc.operation == Some(KvOperation::Range) {
             calls.ranges[usize::from(code == Code::Ok)].observe_duration(took);
         }
-        if counts.kind != UNARY {
+        if rpc.streaming != Streaming::Neither {
             return;
         }
         let stats = Stats {
-            path,
+            path: rpc.path,
+            operation: rpc.operation,
             remote: *remote,
             took,
             request: &self.request,

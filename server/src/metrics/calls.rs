@@ -9,7 +9,7 @@ use bytes::Bytes;
 use keystead_counters::{Counter, Distribution, Histogram, SharedCounter, doubling};
 
 use super::families::{Families, Unit};
-use crate::service::METHODS;
+use crate::rpc::{Rpc, Streaming};
 
 /// The labels of gRPC's status codes, by number, as in Go's library.
 const CODES: [&str; 17] = [
@@ -31,18 +31,6 @@ const CODES: [&str; 17] = [
     "DataLoss",
     "Unauthenticated",
 ];
-/// The streaming methods. All others are unary.
-const STREAMS: [(&str, &str); 6] = [
-    ("/etcdserverpb.Watch/Watch", BIDI),
-    ("/etcdserverpb.Lease/LeaseKeepAlive", BIDI),
-    ("/etcdserverpb.Maintenance/Snapshot", SERVER),
-    ("/etcdserverpb.KV/RangeStream", SERVER),
-    ("/v3electionpb.Election/Observe", SERVER),
-    ("/grpc.health.v1.Health/Watch", SERVER),
-];
-pub(super) const UNARY: &str = "unary";
-const BIDI: &str = "bidi_stream";
-const SERVER: &str = "server_stream";
 /// As in etcd, these services have metrics only after they were called.
 const COUNTED_WHEN_CALLED: [&str; 2] = ["v3lockpb.Lock", "v3electionpb.Election"];
 
@@ -63,7 +51,6 @@ static DURATIONS: [u64; 11] = [
 
 /// Buckets from 0.1 ms to 52 s.
 static RANGES: [u64; 20] = doubling(100_000);
-pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// The most client versions with counters of their own. Clients choose the name, so there may be
 /// any number. All further ones are counted as `other`.
@@ -72,8 +59,6 @@ const CLIENT_VERSIONS: usize = 16;
 /// The counters of one shard. The alignment keeps two shards from writing to the same cache line.
 #[repr(align(128))]
 pub(crate) struct ShardCalls {
-    /// The paths of the methods, in the order of [`METHODS`]. The frequent KV methods come first.
-    pub(super) paths: Box<[String]>,
     pub(super) methods: Box<[MethodCounts]>,
     received_bytes: Counter,
     pub(super) sent_bytes: Counter,
@@ -85,9 +70,7 @@ pub(crate) struct ShardCalls {
 }
 
 pub(super) struct MethodCounts {
-    service: &'static str,
-    method: &'static str,
-    pub(super) kind: &'static str,
+    pub(super) rpc: &'static Rpc,
     pub(super) started: Counter,
     received: Counter,
     pub(super) sent: Counter,
@@ -103,30 +86,18 @@ struct VersionCounts {
 }
 
 impl ShardCalls {
-    /// Creates counters at zero. `extensive` also measures the duration of calls.
-    pub(crate) fn new(extensive: bool) -> Self {
-        let named = METHODS.iter().flat_map(|(service, methods)| {
-            let methods = methods.iter();
-            methods.map(move |method| (*service, *method, format!("/{service}/{method}")))
+    /// Creates counters at zero for `rpcs`. `extensive` also measures the duration of calls.
+    pub(crate) fn new(rpcs: &[&'static Rpc], extensive: bool) -> Self {
+        let methods = rpcs.iter().map(|rpc| MethodCounts {
+            rpc,
+            started: Counter::default(),
+            received: Counter::default(),
+            sent: Counter::default(),
+            handled: Default::default(),
+            durations: extensive.then(|| Histogram::new(&DURATIONS)),
         });
-        let (mut paths, mut methods) = (Vec::new(), Vec::new());
-        for (service, method, path) in named {
-            let stream = STREAMS.iter().find(|(known, _)| *known == path);
-            methods.push(MethodCounts {
-                service,
-                method,
-                kind: stream.map_or(UNARY, |(_, kind)| kind),
-                started: Counter::default(),
-                received: Counter::default(),
-                sent: Counter::default(),
-                handled: Default::default(),
-                durations: extensive.then(|| Histogram::new(&DURATIONS)),
-            });
-            paths.push(path);
-        }
         Self {
-            paths: paths.into(),
-            methods: methods.into(),
+            methods: methods.collect(),
             received_bytes: Counter::default(),
             sent_bytes: Counter::default(),
             ranges: [Histogram::new(&RANGES), Histogram::new(&RANGES)],
@@ -192,7 +163,8 @@ pub(super) fn collect(shards: &[Arc<ShardCalls>], families: &mut Families) {
     };
     let methods: Vec<(usize, &MethodCounts)> = first.methods.iter().enumerate().collect();
     let is_reported = |(index, method): &&(usize, &MethodCounts)| {
-        !COUNTED_WHEN_CALLED.contains(&method.service) || counts(*index, &|it| it.started.get()) > 0
+        !COUNTED_WHEN_CALLED.contains(&method.rpc.names().0)
+            || counts(*index, &|it| it.started.get()) > 0
     };
     let methods: Vec<_> = methods.iter().filter(is_reported).collect();
     for (name, help, count) in [
@@ -259,10 +231,16 @@ pub(super) fn collect(shards: &[Arc<ShardCalls>], families: &mut Families) {
 }
 
 fn labels(method: &MethodCounts) -> [(&'static str, String); 3] {
+    let (service, name) = method.rpc.names();
+    let kind = match method.rpc.streaming {
+        Streaming::Neither => "unary",
+        Streaming::Server => "server_stream",
+        Streaming::Both => "bidi_stream",
+    };
     [
-        ("grpc_method", method.method.to_owned()),
-        ("grpc_service", method.service.to_owned()),
-        ("grpc_type", method.kind.to_owned()),
+        ("grpc_method", name.to_owned()),
+        ("grpc_service", service.to_owned()),
+        ("grpc_type", kind.to_owned()),
     ]
 }
 
@@ -306,7 +284,8 @@ mod tests {
             unary: Duration::MAX,
             apply: Duration::MAX,
         };
-        ClientMeter::new(Arc::new(ShardCalls::new(true)), None, never, None)
+        let rpcs: Vec<_> = crate::service::rpcs().collect();
+        ClientMeter::new(Arc::new(ShardCalls::new(&rpcs, true)), None, never, None)
     }
 
     fn assert_reported(client: &ClientMeter, line: &str) {

@@ -24,6 +24,7 @@ use keystead_counters::{Histogram, doubling};
 
 use crate::lease::Lessor;
 use crate::local_member::LocalMember;
+use crate::rpc::Rpc;
 use families::Families;
 use health::HealthChecks;
 
@@ -58,8 +59,13 @@ pub struct Metrics {
 
 impl Metrics {
     /// Creates counters at zero. `extensive` also measures the duration of calls.
-    pub(crate) fn new(shards: usize, extensive: bool, lessor: Arc<Lessor>) -> Self {
-        let shards = (0..shards).map(|_| Arc::new(ShardMetrics::new(extensive)));
+    pub(crate) fn new(
+        shards: usize,
+        rpcs: &[&'static Rpc],
+        extensive: bool,
+        lessor: Arc<Lessor>,
+    ) -> Self {
+        let shards = (0..shards).map(|_| Arc::new(ShardMetrics::new(rpcs, extensive)));
         Self {
             shards: shards.collect(),
             lessor,

@@ -6,6 +6,7 @@ use keystead_counters::{Counter, Gauge};
 use keystead_state::Refusal;
 
 use super::calls::ShardCalls;
+use crate::rpc::Rpc;
 use crate::watch::WatchMetrics;
 
 /// The counters of one shard.
@@ -21,9 +22,9 @@ pub(crate) struct ShardMetrics {
 }
 
 impl ShardMetrics {
-    pub(super) fn new(extensive: bool) -> Self {
+    pub(super) fn new(rpcs: &[&'static Rpc], extensive: bool) -> Self {
         Self {
-            calls: Arc::new(ShardCalls::new(extensive)),
+            calls: Arc::new(ShardCalls::new(rpcs, extensive)),
             watch: OnceLock::new(),
             pending_proposals: Gauge::default(),
             failed_proposals: Counter::default(),

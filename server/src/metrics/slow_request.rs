@@ -14,9 +14,12 @@ use keystead_state::{loggable, nesting, txn};
 use prost::Message;
 use prost_types::Timestamp;
 
+use crate::rpc::KvOperation;
+
 /// A finished call.
 pub(super) struct Stats<'a> {
     pub(super) path: &'a str,
+    pub(super) operation: Option<KvOperation>,
     pub(super) remote: Option<SocketAddr>,
     pub(super) took: Duration,
     /// The request message. The response is empty if the call was refused.
@@ -74,11 +77,11 @@ pub(super) fn debug(stats: &Stats<'_>) {
 #[cold]
 pub(super) fn warn_of_read(stats: &Stats<'_>, expected: Duration) -> bool {
     let request = stats.request.clone();
-    let read = match stats.path {
-        "/etcdserverpb.KV/Range" => RangeRequest::decode(request)
+    let read = match stats.operation {
+        Some(KvOperation::Range) => RangeRequest::decode(request)
             .map(|request| ("read-only range ", loggable::range(&request)))
             .ok(),
-        "/etcdserverpb.KV/Txn" => nesting::decode_txn(&request)
+        Some(KvOperation::Txn) => nesting::decode_txn(&request)
             .ok()
             .filter(txn::is_read_only)
             .map(|request| ("read-only txn ", loggable::txn(&request))),
@@ -135,22 +138,22 @@ fn sizes(stats: &Stats<'_>) -> Option<Sizes> {
         response_count,
         content,
     };
-    Some(match stats.path {
-        "/etcdserverpb.KV/Range" => {
+    Some(match stats.operation? {
+        KvOperation::Range => {
             let count = Counted::decode(stats.response).ok()?.count;
             let request = RangeRequest::decode(request).ok()?;
             sizes(0, count, loggable::range(&request))
         }
-        "/etcdserverpb.KV/Put" => {
+        KvOperation::Put => {
             let request = PutRequest::decode(request).ok()?;
             sizes(1, 0, loggable::put(&request))
         }
-        "/etcdserverpb.KV/DeleteRange" => {
+        KvOperation::DeleteRange => {
             let deleted = DeleteRangeResponse::decode(stats.response).ok()?.deleted;
             let request = DeleteRangeRequest::decode(request).ok()?;
             sizes(0, deleted, loggable::delete_range(&request))
         }
-        "/etcdserverpb.KV/Txn" => {
+        KvOperation::Txn => {
             let succeeded = TxnResponse::decode(stats.response).ok()?.succeeded;
             let request = nesting::decode_txn(&request).ok()?;
             let branch = if succeeded {
@@ -163,7 +166,6 @@ fn sizes(stats: &Stats<'_>) -> Option<Sizes> {
                 ..sizes(branch.len() as i64, 0, loggable::txn(&request))
             }
         }
-        _ => return None,
     })
 }
 
@@ -186,6 +188,7 @@ mod tests {
         };
         let sizes = sizes(&Stats {
             path: "/etcdserverpb.KV/Range",
+            operation: Some(KvOperation::Range),
             remote: None,
             took: Duration::ZERO,
             request: &request.encode_to_vec().into(),

@@ -76,11 +76,6 @@ impl Call {
         self.parts.uri.path()
     }
 
-    /// The last part of the path.
-    pub fn method(&self) -> &str {
-        self.path().rsplit('/').next().unwrap_or_default()
-    }
-
     /// Reads the message of a unary call and passes it to `then`. Usually the message has already
     /// arrived, and `then` runs at once; otherwise it runs in a task of its own. A call without a
     /// message is refused.

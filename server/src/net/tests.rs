@@ -43,7 +43,7 @@ struct Echo {
 
 impl Handler for Echo {
     fn connected(&self, remote: Option<SocketAddr>) -> Rc<ClientMeter> {
-        let calls = Arc::new(ShardCalls::new(false));
+        let calls = Arc::new(ShardCalls::new(&[], false));
         ClientMeter::new(calls, remote, WarnAfter::default(), None)
     }
 

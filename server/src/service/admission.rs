@@ -12,8 +12,10 @@ use keystead_state::{nesting, txn};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
+use super::routes::Route;
 use crate::error::GrpcStatus;
 use crate::net::Call;
+use crate::rpc::KvOperation;
 
 /// A transaction up to this size is read without room, to see whether it writes. Each stream costs about a kilobyte anyway.
 const PEEK_BYTES: usize = 4 << 10;
@@ -35,8 +37,8 @@ impl Admission {
     }
 
     /// Returns the call's urgency if it must wait, for room or for the rest of its message.
-    pub(super) fn must_wait(&self, call: &mut Call) -> Option<Urgency> {
-        let urgency = urgency(call.path())?;
+    pub(super) fn must_wait(&self, route: &Route, call: &mut Call) -> Option<Urgency> {
+        let urgency = route.urgency?;
         let mut unregistered = Context::from_waker(Waker::noop());
         let is_ready = self.consensus.has_room(urgency)
             && self.turn(urgency).available_permits() > 0
@@ -50,11 +52,16 @@ impl Admission {
     /// CANCELLED or DEADLINE_EXCEEDED when the client stops waiting.
     pub(super) async fn wait(
         &self,
+        route: &Route,
         call: &mut Call,
         urgency: Urgency,
     ) -> Result<Option<SemaphorePermit<'_>>, GrpcStatus> {
         let (arrived, limit) = (Instant::now(), call.metadata.timeout);
-        let read = timeout(limit.unwrap_or(Duration::MAX), self.read(call, urgency)).await;
+        let read = timeout(
+            limit.unwrap_or(Duration::MAX),
+            self.read(route, call, urgency),
+        )
+        .await;
         call.metadata.timeout = limit.map(|limit| limit.saturating_sub(arrived.elapsed()));
         read.map_err(|_| GrpcStatus::deadline_exceeded())?
     }
@@ -62,10 +69,11 @@ impl Admission {
     /// A call gives up its turn while it waits for more of its message, so a slow client delays no other.
     async fn read(
         &self,
+        route: &Route,
         call: &mut Call,
         urgency: Urgency,
     ) -> Result<Option<SemaphorePermit<'_>>, GrpcStatus> {
-        if only_reads(call).await {
+        if only_reads(route, call).await {
             call.room_for_answer().await;
             return Ok(None);
         }
@@ -103,22 +111,11 @@ impl Admission {
 }
 
 /// Whether the call is a short transaction without writes, which needs no turn.
-async fn only_reads(call: &mut Call) -> bool {
-    if call.method() != "Txn" {
+async fn only_reads(route: &Route, call: &mut Call) -> bool {
+    if route.rpc.operation != Some(KvOperation::Txn) {
         return false;
     }
     let message = call.peek(PEEK_BYTES).await;
     let request = message.and_then(|message| nesting::decode_txn(&message).ok());
     request.is_some_and(|request| txn::is_read_only(&request))
-}
-
-/// The urgency of the records that a method may propose. `None` if it proposes none.
-fn urgency(path: &str) -> Option<Urgency> {
-    match path.rsplit_once('/')? {
-        (_, "Put" | "Txn" | "Lock" | "Campaign" | "Proclaim") => Some(Urgency::Bulk),
-        (_, "DeleteRange" | "Compact" | "LeaseGrant" | "LeaseRevoke" | "Unlock" | "Resign")
-        | (_, "Alarm" | "Downgrade")
-        | ("/etcdserverpb.Auth", _) => Some(Urgency::Normal),
-        _ => None,
-    }
 }

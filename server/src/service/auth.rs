@@ -22,11 +22,9 @@ use keystead_proto::internal::{Authenticate, RecordKind};
 use keystead_state::{self as state, Refusal, Reply};
 use prost::Message;
 
-use super::{refuse_unknown, unary};
 use crate::auth::{Caller, NoToken, PasswordError};
 use crate::error::GrpcStatus;
 use crate::local_member::LocalMember;
-use crate::net::Call;
 use crate::net::grpc::Metadata;
 
 /// The Auth service.
@@ -40,30 +38,7 @@ impl Auth {
         Self { member }
     }
 
-    pub(super) fn route(&self, call: Call) {
-        match call.method() {
-            "AuthEnable" => unary::serve(call, self, Self::auth_enable),
-            "AuthDisable" => unary::serve(call, self, Self::auth_disable),
-            "AuthStatus" => unary::serve(call, self, Self::auth_status),
-            "Authenticate" => unary::serve(call, self, Self::authenticate),
-            "UserAdd" => unary::serve(call, self, Self::user_add),
-            "UserGet" => unary::serve(call, self, Self::user_get),
-            "UserList" => unary::serve(call, self, Self::user_list),
-            "UserDelete" => unary::serve(call, self, Self::user_delete),
-            "UserChangePassword" => unary::serve(call, self, Self::user_change_password),
-            "UserGrantRole" => unary::serve(call, self, Self::user_grant_role),
-            "UserRevokeRole" => unary::serve(call, self, Self::user_revoke_role),
-            "RoleAdd" => unary::serve(call, self, Self::role_add),
-            "RoleGet" => unary::serve(call, self, Self::role_get),
-            "RoleList" => unary::serve(call, self, Self::role_list),
-            "RoleDelete" => unary::serve(call, self, Self::role_delete),
-            "RoleGrantPermission" => unary::serve(call, self, Self::role_grant_permission),
-            "RoleRevokePermission" => unary::serve(call, self, Self::role_revoke_permission),
-            _ => refuse_unknown(call),
-        }
-    }
-
-    async fn auth_enable(
+    pub(super) async fn auth_enable(
         &self,
         metadata: &Metadata,
         request: AuthEnableRequest,
@@ -74,7 +49,7 @@ impl Auth {
         Ok(AuthEnableResponse { header })
     }
 
-    async fn auth_disable(
+    pub(super) async fn auth_disable(
         &self,
         metadata: &Metadata,
         request: AuthDisableRequest,
@@ -85,7 +60,7 @@ impl Auth {
         Ok(AuthDisableResponse { header })
     }
 
-    async fn auth_status(
+    pub(super) async fn auth_status(
         &self,
         metadata: &Metadata,
         _: AuthStatusRequest,
@@ -105,7 +80,7 @@ impl Auth {
     /// Gives a token to a client that knows the user's password. The password is compared before
     /// the login goes through the log. If users have changed by the time the login is applied, this
     /// compares again.
-    async fn authenticate(
+    pub(super) async fn authenticate(
         &self,
         _: &Metadata,
         request: AuthenticateRequest,
@@ -148,7 +123,7 @@ impl Auth {
         }
     }
 
-    async fn user_add(
+    pub(super) async fn user_add(
         &self,
         metadata: &Metadata,
         mut request: AuthUserAddRequest,
@@ -162,7 +137,7 @@ impl Auth {
         Ok(AuthUserAddResponse { header })
     }
 
-    async fn user_get(
+    pub(super) async fn user_get(
         &self,
         metadata: &Metadata,
         request: AuthUserGetRequest,
@@ -174,7 +149,7 @@ impl Auth {
         Ok(AuthUserGetResponse { header, roles })
     }
 
-    async fn user_list(
+    pub(super) async fn user_list(
         &self,
         metadata: &Metadata,
         _: AuthUserListRequest,
@@ -184,7 +159,7 @@ impl Auth {
         Ok(AuthUserListResponse { header, users })
     }
 
-    async fn user_delete(
+    pub(super) async fn user_delete(
         &self,
         metadata: &Metadata,
         request: AuthUserDeleteRequest,
@@ -195,7 +170,7 @@ impl Auth {
         Ok(AuthUserDeleteResponse { header })
     }
 
-    async fn user_change_password(
+    pub(super) async fn user_change_password(
         &self,
         metadata: &Metadata,
         mut request: AuthUserChangePasswordRequest,
@@ -210,7 +185,7 @@ impl Auth {
         Ok(AuthUserChangePasswordResponse { header })
     }
 
-    async fn user_grant_role(
+    pub(super) async fn user_grant_role(
         &self,
         metadata: &Metadata,
         request: AuthUserGrantRoleRequest,
@@ -221,7 +196,7 @@ impl Auth {
         Ok(AuthUserGrantRoleResponse { header })
     }
 
-    async fn user_revoke_role(
+    pub(super) async fn user_revoke_role(
         &self,
         metadata: &Metadata,
         request: AuthUserRevokeRoleRequest,
@@ -232,7 +207,7 @@ impl Auth {
         Ok(AuthUserRevokeRoleResponse { header })
     }
 
-    async fn role_add(
+    pub(super) async fn role_add(
         &self,
         metadata: &Metadata,
         request: AuthRoleAddRequest,
@@ -241,7 +216,7 @@ impl Auth {
         Ok(AuthRoleAddResponse { header })
     }
 
-    async fn role_get(
+    pub(super) async fn role_get(
         &self,
         metadata: &Metadata,
         request: AuthRoleGetRequest,
@@ -253,7 +228,7 @@ impl Auth {
         Ok(AuthRoleGetResponse { header, perm })
     }
 
-    async fn role_list(
+    pub(super) async fn role_list(
         &self,
         metadata: &Metadata,
         _: AuthRoleListRequest,
@@ -263,7 +238,7 @@ impl Auth {
         Ok(AuthRoleListResponse { header, roles })
     }
 
-    async fn role_delete(
+    pub(super) async fn role_delete(
         &self,
         metadata: &Metadata,
         request: AuthRoleDeleteRequest,
@@ -274,7 +249,7 @@ impl Auth {
         Ok(AuthRoleDeleteResponse { header })
     }
 
-    async fn role_grant_permission(
+    pub(super) async fn role_grant_permission(
         &self,
         metadata: &Metadata,
         request: AuthRoleGrantPermissionRequest,
@@ -285,7 +260,7 @@ impl Auth {
         Ok(AuthRoleGrantPermissionResponse { header })
     }
 
-    async fn role_revoke_permission(
+    pub(super) async fn role_revoke_permission(
         &self,
         metadata: &Metadata,
         request: AuthRoleRevokePermissionRequest,

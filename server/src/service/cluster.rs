@@ -11,11 +11,9 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_raft::MemberChange;
 
-use super::{refuse_unknown, unary};
 use crate::error::GrpcStatus;
 use crate::local_member::LocalMember;
 use crate::member_changes;
-use crate::net::Call;
 use crate::net::grpc::Metadata;
 
 /// The Cluster service.
@@ -29,18 +27,7 @@ impl Cluster {
         Self { local }
     }
 
-    pub(super) fn route(&self, call: Call) {
-        match call.method() {
-            "MemberList" => unary::serve(call, self, Self::member_list),
-            "MemberAdd" => unary::serve(call, self, Self::member_add),
-            "MemberRemove" => unary::serve(call, self, Self::member_remove),
-            "MemberUpdate" => unary::serve(call, self, Self::member_update),
-            "MemberPromote" => unary::serve(call, self, Self::member_promote),
-            _ => refuse_unknown(call),
-        }
-    }
-
-    async fn member_list(
+    pub(super) async fn member_list(
         &self,
         metadata: &Metadata,
         request: MemberListRequest,
@@ -57,7 +44,7 @@ impl Cluster {
         Ok(MemberListResponse { header, members })
     }
 
-    async fn member_add(
+    pub(super) async fn member_add(
         &self,
         metadata: &Metadata,
         request: MemberAddRequest,
@@ -78,7 +65,7 @@ impl Cluster {
         })
     }
 
-    async fn member_remove(
+    pub(super) async fn member_remove(
         &self,
         metadata: &Metadata,
         request: MemberRemoveRequest,
@@ -90,7 +77,7 @@ impl Cluster {
         Ok(MemberRemoveResponse { header, members })
     }
 
-    async fn member_update(
+    pub(super) async fn member_update(
         &self,
         metadata: &Metadata,
         request: MemberUpdateRequest,
@@ -105,7 +92,7 @@ impl Cluster {
         Ok(MemberUpdateResponse { header, members })
     }
 
-    async fn member_promote(
+    pub(super) async fn member_promote(
         &self,
         metadata: &Metadata,
         request: MemberPromoteRequest,

@@ -16,12 +16,11 @@ use keystead_proto::internal::RecordKind;
 use keystead_state::{Refusal, Reply};
 use prost::Message;
 
-use super::{downgrade, refuse_unknown, unary};
+use super::downgrade;
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
 use crate::local_member::LocalMember;
 use crate::low_priority::spawn_low_priority;
-use crate::net::Call;
 use crate::net::grpc::Metadata;
 
 /// The version of etcd's storage schema that the data corresponds to. Status reports it.
@@ -38,20 +37,7 @@ impl Maintenance {
         Self { member }
     }
 
-    pub(super) fn route(&self, call: Call) {
-        match call.method() {
-            "Status" => unary::serve(call, self, Self::status),
-            "Alarm" => unary::serve(call, self, Self::alarm),
-            "Defragment" => unary::serve(call, self, Self::defragment),
-            "Hash" => unary::serve(call, self, Self::hash),
-            "HashKV" => unary::serve(call, self, Self::hash_kv),
-            "MoveLeader" => unary::serve(call, self, Self::move_leader),
-            "Downgrade" => unary::serve(call, self, Self::downgrade),
-            _ => refuse_unknown(call),
-        }
-    }
-
-    async fn status(
+    pub(super) async fn status(
         &self,
         metadata: &Metadata,
         _: StatusRequest,
@@ -79,7 +65,7 @@ impl Maintenance {
         })
     }
 
-    async fn alarm(
+    pub(super) async fn alarm(
         &self,
         metadata: &Metadata,
         request: AlarmRequest,
@@ -98,7 +84,7 @@ impl Maintenance {
     }
 
     /// As in etcd, the answer has no header.
-    async fn defragment(
+    pub(super) async fn defragment(
         &self,
         metadata: &Metadata,
         _: DefragmentRequest,
@@ -109,7 +95,11 @@ impl Maintenance {
         Ok(DefragmentResponse::default())
     }
 
-    async fn hash(&self, metadata: &Metadata, _: HashRequest) -> Result<HashResponse, GrpcStatus> {
+    pub(super) async fn hash(
+        &self,
+        metadata: &Metadata,
+        _: HashRequest,
+    ) -> Result<HashResponse, GrpcStatus> {
         self.member.require_root(metadata).await?;
         let began = Instant::now();
         let hash = self.read_store(Store::hash).await?;
@@ -120,7 +110,7 @@ impl Maintenance {
         })
     }
 
-    async fn hash_kv(
+    pub(super) async fn hash_kv(
         &self,
         metadata: &Metadata,
         request: HashKvRequest,
@@ -142,7 +132,7 @@ impl Maintenance {
     }
 
     /// As in etcd, the answer has no header.
-    async fn move_leader(
+    pub(super) async fn move_leader(
         &self,
         metadata: &Metadata,
         request: MoveLeaderRequest,
@@ -153,7 +143,7 @@ impl Maintenance {
         Ok(MoveLeaderResponse::default())
     }
 
-    async fn downgrade(
+    pub(super) async fn downgrade(
         &self,
         metadata: &Metadata,
         request: DowngradeRequest,

@@ -1,5 +1,5 @@
-//! The services of one shard. This file maps the path of a call to its method, and each service has
-//! a file of its own. Services only translate requests; the replicated state executes them.
+//! The services of one shard. `routes.rs` maps the path of a call to its method, and each service
+//! has a file of its own. Services only translate requests; the replicated state executes them.
 
 mod admission;
 mod auth;
@@ -16,6 +16,7 @@ mod maintenance;
 mod pending_reads;
 mod range_answer;
 mod range_stream;
+mod routes;
 mod snapshot_stream;
 mod stream_monitor;
 mod unary;
@@ -56,94 +57,10 @@ use lease::Lease;
 use lock::Lock;
 use maintenance::Maintenance;
 pub(crate) use maintenance::STORAGE_VERSION;
+use routes::Route;
+pub(crate) use routes::rpcs;
 use stream_monitor::StreamMonitor;
 use watch::Watch;
-
-/// All methods of etcd's services.
-pub(crate) const METHODS: [(&str, &[&str]); 9] = [
-    (
-        "etcdserverpb.KV",
-        &[
-            "Range",
-            "Put",
-            "DeleteRange",
-            "Txn",
-            "Compact",
-            "RangeStream",
-        ],
-    ),
-    ("etcdserverpb.Watch", &["Watch"]),
-    (
-        "etcdserverpb.Lease",
-        &[
-            "LeaseGrant",
-            "LeaseRevoke",
-            "LeaseKeepAlive",
-            "LeaseTimeToLive",
-            "LeaseLeases",
-        ],
-    ),
-    (
-        "etcdserverpb.Cluster",
-        &[
-            "MemberAdd",
-            "MemberRemove",
-            "MemberUpdate",
-            "MemberList",
-            "MemberPromote",
-        ],
-    ),
-    (
-        "etcdserverpb.Maintenance",
-        &[
-            "Alarm",
-            "Status",
-            "Defragment",
-            "Hash",
-            "HashKV",
-            "Snapshot",
-            "MoveLeader",
-            "Downgrade",
-        ],
-    ),
-    (
-        "etcdserverpb.Auth",
-        &[
-            "AuthEnable",
-            "AuthDisable",
-            "AuthStatus",
-            "Authenticate",
-            "UserAdd",
-            "UserGet",
-            "UserList",
-            "UserDelete",
-            "UserChangePassword",
-            "UserGrantRole",
-            "UserRevokeRole",
-            "RoleAdd",
-            "RoleGet",
-            "RoleList",
-            "RoleDelete",
-            "RoleGrantPermission",
-            "RoleRevokePermission",
-        ],
-    ),
-    ("v3lockpb.Lock", &["Lock", "Unlock"]),
-    (
-        "v3electionpb.Election",
-        &["Campaign", "Proclaim", "Leader", "Observe", "Resign"],
-    ),
-    ("grpc.health.v1.Health", &["Check", "Watch"]),
-];
-
-/// The methods that a learner serves, as in etcd. It serves a range only if the request is
-/// serializable.
-const LEARNERS: [&str; 3] = [
-    RANGE,
-    "/etcdserverpb.Maintenance/Status",
-    "/etcdserverpb.Maintenance/Snapshot",
-];
-const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// The services of one shard.
 pub struct Services {
@@ -193,39 +110,6 @@ impl Services {
             member: member.clone(),
         }
     }
-
-    fn route(&self, call: Call) {
-        match call.path() {
-            RANGE => self.kv.range(call),
-            "/etcdserverpb.KV/Put" => self.kv.put(call),
-            "/etcdserverpb.KV/Txn" => self.kv.txn(call),
-            "/etcdserverpb.KV/DeleteRange" => self.kv.delete_range(call),
-            "/etcdserverpb.KV/Compact" => self.kv.compact(call),
-            "/etcdserverpb.Watch/Watch" => self.watch.watch(call),
-            "/etcdserverpb.Lease/LeaseKeepAlive" => self.lease.keep_alive(call),
-            "/etcdserverpb.Lease/LeaseGrant" => self.lease.grant(call),
-            "/etcdserverpb.Lease/LeaseRevoke" => self.lease.revoke(call),
-            "/etcdserverpb.Lease/LeaseTimeToLive" => self.lease.time_to_live(call),
-            "/etcdserverpb.Lease/LeaseLeases" => self.lease.leases(call),
-            "/v3lockpb.Lock/Lock" => self.lock.lock(call),
-            "/v3lockpb.Lock/Unlock" => self.lock.unlock(call),
-            "/v3electionpb.Election/Campaign" => self.election.campaign(call),
-            "/v3electionpb.Election/Proclaim" => self.election.proclaim(call),
-            "/v3electionpb.Election/Leader" => self.election.leader(call),
-            "/v3electionpb.Election/Observe" => self.election.observe(call),
-            "/v3electionpb.Election/Resign" => self.election.resign(call),
-            "/etcdserverpb.KV/RangeStream" => range_stream::serve(&self.member, call),
-            "/etcdserverpb.Maintenance/Snapshot" => snapshot_stream::serve(&self.member, call),
-            "/grpc.health.v1.Health/Check" => health::check(call),
-            "/grpc.health.v1.Health/Watch" => health::watch(call),
-            path => match path.rsplit_once('/') {
-                Some(("/etcdserverpb.Auth", _)) => self.auth.route(call),
-                Some(("/etcdserverpb.Cluster", _)) => self.cluster.route(call),
-                Some(("/etcdserverpb.Maintenance", _)) => self.maintenance.route(call),
-                _ => refuse_unknown(call),
-            },
-        }
-    }
 }
 
 impl Handler for Services {
@@ -236,30 +120,35 @@ impl Handler for Services {
     }
 
     fn handle(self: &Rc<Self>, mut call: Call) {
-        if let Err(refusal) = self.check(&call) {
+        let route = routes::find(call.path());
+        if let Err(refusal) = self.check(route, &call) {
             return call.refuse(&refusal.into());
         }
-        let Some(urgency) = self.admission.must_wait(&mut call) else {
-            return self.route(call);
+        let Some(route) = route else {
+            let text = routes::describe_unknown(call.path());
+            return call.refuse(&GrpcStatus::new(Code::Unimplemented, text));
+        };
+        let Some(urgency) = self.admission.must_wait(route, &mut call) else {
+            return (route.serve)(self, call);
         };
         let services = self.clone();
         spawn_local(async move {
-            match services.admission.wait(&mut call, urgency).await {
-                Ok(_turn) => services.route(call),
+            match services.admission.wait(route, &mut call, urgency).await {
+                Ok(_turn) => (route.serve)(&services, call),
                 Err(status) => call.refuse(&status),
             }
         });
     }
 
     fn answer(&self, request: HttpRequest) -> impl Future<Output = Response<ResponseBody>> + use<> {
-        crate::http::answer(self.member.clone(), request)
+        crate::http::answer(self.member.clone(), request, routes::by_gateway_path)
     }
 }
 
 impl Services {
     /// Checks the rules that apply to all calls, in etcd's order.
-    fn check(&self, call: &Call) -> Result<(), Refusal> {
-        if self.member.consensus.is_learner() && !LEARNERS.contains(&call.path()) {
+    fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), Refusal> {
+        if self.member.consensus.is_learner() && !route.is_some_and(|route| route.on_learners) {
             return Err(Refusal::LearnerUnsupported);
         }
         self.member.require_leader(&call.metadata)
@@ -308,50 +197,4 @@ fn decode_in_stream<M: Message + Default>(message: &Bytes) -> Result<M, GrpcStat
 /// Decodes the message of a unary request.
 fn decode<M: Message + Default>(message: &Bytes) -> Result<M, GrpcStatus> {
     M::decode(message.clone()).map_err(|error| GrpcStatus::undecodable(&error))
-}
-
-fn refuse_unknown(call: Call) {
-    let text = describe_unknown(call.path());
-    call.refuse(&GrpcStatus::new(Code::Unimplemented, text));
-}
-
-/// grpc-go's text for a path that names no method.
-fn describe_unknown(path: &str) -> String {
-    let names = path
-        .strip_prefix('/')
-        .and_then(|path| path.rsplit_once('/'));
-    match names {
-        Some((service, method)) if METHODS.iter().any(|(name, _)| *name == service) => {
-            format!("unknown method {method} for service {service}")
-        }
-        Some((service, _)) => format!("unknown service {service}"),
-        None => format!("malformed method name: {path:?}"),
-    }
-}
-
-#[cfg(test)]
-mod path_tests {
-    use super::*;
-
-    #[test]
-    fn unknown_paths_are_refused_with_the_texts_of_grpc_go() {
-        for (path, text) in [
-            (
-                "/etcdserverpb.KV/Frob",
-                "unknown method Frob for service etcdserverpb.KV",
-            ),
-            (
-                "/etcdserverpb.KV/",
-                "unknown method  for service etcdserverpb.KV",
-            ),
-            (
-                "/grpc.reflection.v1.ServerReflection/X",
-                "unknown service grpc.reflection.v1.ServerReflection",
-            ),
-            ("/a/b/c", "unknown service a/b"),
-            ("/nothing", "malformed method name: \"/nothing\""),
-        ] {
-            assert_eq!(describe_unknown(path), text);
-        }
-    }
 }

@@ -1,11 +1,10 @@
 //! The JSON gateway: gRPC calls for clients that speak only HTTP and JSON. A request becomes a call
 //! to the member's own gRPC services, which check it like any other call. The gateway knows no
-//! service: `paths.rs` has the table of paths, and descriptors define the messages.
+//! service: the table of routes has the paths, and descriptors define the messages.
 
 mod body;
 mod headers;
 mod json;
-mod paths;
 mod status;
 mod stream;
 mod translate;
@@ -13,7 +12,7 @@ mod translate;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, Method, Response};
 
-use super::{Answer, JSON};
+use super::{Answer, FindRpc, JSON};
 use crate::error::{Code, GrpcStatus};
 use crate::net::{HttpRequest, ResponseBody};
 use body::Documents;
@@ -24,19 +23,29 @@ const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-con
 
 /// Whether the gateway answers this path, if only with an error.
 pub(super) fn serves(path: &str) -> bool {
-    paths::below_version(path).is_some()
+    below_version(path).is_some()
+}
+
+/// Returns the path after the API version: `v3`, or `v3beta` as in older releases.
+fn below_version(path: &str) -> Option<&str> {
+    path.strip_prefix("/v3/")
+        .or_else(|| path.strip_prefix("/v3beta/"))
 }
 
 /// Answers a request to the gateway.
-pub(super) async fn answer(request: HttpRequest, max_message_bytes: usize) -> Answer {
-    let Some(method) = paths::method(request.head.uri.path()) else {
+pub(super) async fn answer(
+    request: HttpRequest,
+    find_rpc: FindRpc,
+    max_message_bytes: usize,
+) -> Answer {
+    let Some(rpc) = below_version(request.head.uri.path()).and_then(find_rpc) else {
         return status::refuse(&GrpcStatus::new(Code::NotFound, "Not Found"));
     };
     if request.head.method != Method::POST {
         let status = GrpcStatus::new(Code::Unimplemented, "Method Not Allowed");
         return status::refuse(&status);
     }
-    call(method, request, max_message_bytes)
+    call(rpc.path, request, max_message_bytes)
         .await
         .unwrap_or_else(|status| status::refuse(&status))
 }
@@ -46,7 +55,7 @@ async fn call(
     request: HttpRequest,
     max_message_bytes: usize,
 ) -> Result<Answer, GrpcStatus> {
-    let method = json::describe(path).expect("a test compares the paths with the services");
+    let method = json::describe(path).expect("a test compares the paths with the .proto files");
     let head = headers::for_grpc(path, &request.head.headers)?;
     let documents = Documents::new(request.body, max_message_bytes);
     let exchange = if method.is_client_streaming() {
