@@ -25,12 +25,11 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::backlog::Backlog;
 use super::call::Call;
+use super::frames::{BufferedSocket, PingLimit, TOO_MANY_PINGS, WriteBuffer, write_buffered};
 use super::http_request::{HttpRequest, RequestBody};
 use super::loopback::Loopback;
-use super::ping_limit::{PingLimit, TOO_MANY_PINGS};
 use super::protocol::{Protocol, detect};
-use super::socket::ClientSocket;
-use super::write_buffer::{BufferedSocket, WriteBuffer, write_buffered};
+use super::socket::{Client, ClientSocket};
 use super::{ConnectionLimits, Handler, Traffic, http1, http2};
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
@@ -85,17 +84,6 @@ pub(super) async fn serve(
     };
     detect_and_serve(socket, traffic, client, limits, handler, stopping).await;
     Ok(())
-}
-
-/// The client of a connection.
-#[derive(Clone, Default)]
-pub struct Client {
-    /// None for a Unix socket.
-    address: Option<SocketAddr>,
-    /// From the verified certificate of the client.
-    pub common_name: Option<Arc<str>>,
-    /// Whether the connection uses TLS.
-    pub encrypted: bool,
 }
 
 async fn detect_and_serve(

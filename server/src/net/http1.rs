@@ -14,10 +14,9 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::connection::Client;
 use super::http_request::{HttpRequest, RequestBody, ResponseBody};
 use super::loopback::Loopback;
-use super::socket::ClientSocket;
+use super::socket::{Client, ClientSocket};
 use super::{ConnectionLimits, Handler, Traffic};
 
 /// How long a client may take to send a request's headers, and how long a connection may be idle

@@ -14,8 +14,8 @@ use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
 use super::Traffic;
-use super::connection::Client;
 use super::loopback::Loopback;
+use super::socket::Client;
 
 /// A request that is not a gRPC call.
 pub struct HttpRequest {

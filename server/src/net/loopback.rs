@@ -13,9 +13,9 @@ use http::{HeaderMap, Request};
 use keystead_state::Refusal;
 use tokio::sync::{OnceCell, watch};
 
-use super::connection::{Client, SMALL_FRAMES_BUDGET_BYTES, serve_http2};
+use super::connection::{SMALL_FRAMES_BUDGET_BYTES, serve_http2};
 use super::grpc::{Closed, Incoming, Outgoing};
-use super::socket::ClientSocket;
+use super::socket::{Client, ClientSocket};
 use super::{ConnectionLimits, Handler};
 use crate::error::{Code, GrpcStatus};
 use crate::task::spawn_local;

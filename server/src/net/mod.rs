@@ -10,7 +10,7 @@ mod backlog;
 mod call;
 mod connection;
 mod deframer;
-mod frame_counter;
+mod frames;
 pub mod grpc;
 mod gzip;
 mod http1;
@@ -18,11 +18,9 @@ mod http2;
 mod http_request;
 mod listener;
 mod loopback;
-mod ping_limit;
 mod protocol;
 mod shard;
 mod socket;
-mod write_buffer;
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,8 @@
 //! A client's connection of any kind: TCP, a Unix socket, TLS or the gateway's pipe.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// All kinds have this one type, so that h2 and hyper are compiled once.
@@ -8,3 +11,14 @@ pub(super) type ClientSocket = Box<dyn ByteStream>;
 pub(super) trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin> ByteStream for S {}
+
+/// The client of a connection.
+#[derive(Clone, Default)]
+pub struct Client {
+    /// None for a Unix socket.
+    pub address: Option<SocketAddr>,
+    /// From the verified certificate of the client.
+    pub common_name: Option<Arc<str>>,
+    /// Whether the connection uses TLS.
+    pub encrypted: bool,
+}

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 /// The reason that the client gets when its connection is closed.
-pub(super) const TOO_MANY_PINGS: &[u8] = b"too_many_pings";
+pub(in crate::net) const TOO_MANY_PINGS: &[u8] = b"too_many_pings";
 
 /// How many pings may come too soon.
 const MAX_STRIKES: u32 = 2;
@@ -13,14 +13,14 @@ const MAX_STRIKES: u32 = 2;
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Tracks a client's pings.
-pub(super) struct PingLimit {
+pub(in crate::net) struct PingLimit {
     min_time: Duration,
     last: Option<Instant>,
     strikes: u32,
 }
 
 impl PingLimit {
-    pub(super) fn new(min_time: Duration) -> Self {
+    pub(in crate::net) fn new(min_time: Duration) -> Self {
         Self {
             min_time,
             last: None,
@@ -31,7 +31,12 @@ impl PingLimit {
     /// Notes a ping and returns true if the client must be disconnected. `has_calls` says whether
     /// the client has open calls. `was_sent` says whether it was sent a frame of headers or data since
     /// its last ping. Each such frame permits a ping, with which gRPC clients measure the bandwidth.
-    pub(super) fn is_exceeded(&mut self, now: Instant, has_calls: bool, was_sent: bool) -> bool {
+    pub(in crate::net) fn is_exceeded(
+        &mut self,
+        now: Instant,
+        has_calls: bool,
+        was_sent: bool,
+    ) -> bool {
         let last = self.last.replace(now);
         if was_sent {
             self.strikes = 0;

@@ -13,8 +13,8 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::frame_counter::FrameCounter;
-use super::socket::ClientSocket;
+use super::counter::FrameCounter;
+use crate::net::socket::ClientSocket;
 
 /// The most bytes that are held back, enough for the largest usual frames. If a round writes more,
 /// its answers are sent in several writes. This also limits what a client costs that does not read.
@@ -23,10 +23,10 @@ const HELD_BYTES: usize = 64 << 10;
 const KEPT_BYTES: usize = 4 << 10;
 
 /// The socket as h2 sees it.
-pub(super) struct BufferedSocket(Rc<RefCell<Socket>>);
+pub(in crate::net) struct BufferedSocket(Rc<RefCell<Socket>>);
 
 /// Holds back the socket's writes and releases them.
-pub(super) struct WriteBuffer(Rc<RefCell<Socket>>);
+pub(in crate::net) struct WriteBuffer(Rc<RefCell<Socket>>);
 
 struct Socket {
     stream: ClientSocket,
@@ -41,7 +41,7 @@ struct Socket {
 }
 
 /// Wraps a socket. Nothing is held back at first.
-pub(super) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, WriteBuffer) {
+pub(in crate::net) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, WriteBuffer) {
     let socket = Rc::new(RefCell::new(Socket {
         stream,
         held: Vec::new(),
@@ -56,28 +56,28 @@ pub(super) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, WriteBuff
 
 impl WriteBuffer {
     /// Holds back all writes until [`WriteBuffer::poll_release`]. Until then, a flush does nothing.
-    pub(super) fn hold(&self) {
+    pub(in crate::net) fn hold(&self) {
         self.0.borrow_mut().holding = true;
     }
 
     /// Returns the number of the client's pings since the last call.
-    pub(super) fn take_pings(&self) -> u64 {
+    pub(in crate::net) fn take_pings(&self) -> u64 {
         self.0.borrow_mut().pings.take()
     }
 
     /// Whether headers or data were written since the last call.
-    pub(super) fn take_sent(&self) -> bool {
+    pub(in crate::net) fn take_sent(&self) -> bool {
         self.0.borrow_mut().answers.take() > 0
     }
 
     /// Sets the reason for the GOAWAY frame that closes the connection.
-    pub(super) fn explain_goaway(&self, reason: &'static [u8]) {
+    pub(in crate::net) fn explain_goaway(&self, reason: &'static [u8]) {
         self.0.borrow_mut().reason = Some(reason);
     }
 
     /// Writes everything that was held back. Pending while the client does not read; then the next
     /// flush continues.
-    pub(super) fn poll_release(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub(in crate::net) fn poll_release(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut socket = self.0.borrow_mut();
         socket.holding = false;
         socket.poll_drain(cx)

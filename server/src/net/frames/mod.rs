@@ -1,0 +1,9 @@
+//! What the member needs from HTTP/2 and `h2` does not offer. It is done on the frames of a
+//! connection, between the socket and `h2`.
+
+mod counter;
+mod ping_limit;
+mod write_buffer;
+
+pub(super) use ping_limit::{PingLimit, TOO_MANY_PINGS};
+pub(super) use write_buffer::{BufferedSocket, WriteBuffer, write_buffered};
