@@ -12,7 +12,7 @@ use http::{HeaderValue, StatusCode};
 use super::{Answer, gateway, text};
 use crate::config::Config;
 use crate::local_member::LocalMember;
-use crate::net::HttpRequest;
+use crate::net::{HttpRequest, rejection};
 
 /// etcd's answer to users of certificates.
 const NAME_IS_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected";
@@ -36,7 +36,10 @@ pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<Answ
         && member.reader.auth_enabled()
         && is_named
         && gateway::serves(request.head.uri.path());
-    is_ignored.then(|| text(StatusCode::BAD_REQUEST, NAME_IS_IGNORED))
+    is_ignored.then(|| {
+        rejection::request(client.address, &NAME_IS_IGNORED);
+        text(StatusCode::BAD_REQUEST, NAME_IS_IGNORED)
+    })
 }
 
 /// Returns the answer to a request for a host that is not allowed, or None if the host is allowed.
@@ -45,10 +48,7 @@ fn refuse_unknown_host(config: &Config, head: &Parts) -> Option<Answer> {
     if allows(&config.host_whitelist, host) {
         return None;
     }
-    tracing::warn!(
-        host,
-        "rejecting HTTP request to prevent DNS rebinding attacks"
-    );
+    rejection::host(host);
     Some(text(StatusCode::MISDIRECTED_REQUEST, unknown_host(host)))
 }
 

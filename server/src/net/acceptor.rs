@@ -11,9 +11,9 @@ use keystead_tls::{AcceptedSocket, Handshakes, Socket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
-use super::Traffic;
 use super::listener::{Bound, Listener};
 use super::shard::{self, Connections};
+use super::{Traffic, rejection};
 use crate::config::Encryption;
 use crate::task::boxed;
 
@@ -126,16 +126,15 @@ impl TlsPort {
     /// Passes the connection to its shard after the handshake. A failed handshake is logged with
     /// etcd's text.
     async fn handshake(self, socket: Socket, shard: Connections, permit: OwnedSemaphorePermit) {
-        let remote = socket.remote_address().map(|address| address.to_string());
+        let remote = socket.remote_address();
         match self.handshakes.accept(socket, self.may_be_plain).await {
             // This fails only if the shard has stopped.
             Ok(accepted) => drop(shard.send((accepted, self.traffic, permit))),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                let remote = remote.map(|address| address.to_string());
                 tracing::debug!("remote-addr" = remote, %error, "rejected connection on client endpoint");
             }
-            Err(error) => {
-                tracing::warn!("remote-addr" = remote, %error, "rejected connection on client endpoint");
-            }
+            Err(error) => rejection::connection(remote, &error),
         }
     }
 }

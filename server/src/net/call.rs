@@ -40,13 +40,16 @@ pub struct Responder {
 
 impl Call {
     /// Creates a call from an HTTP/2 request. A request that breaks gRPC's rules is refused here.
+    ///
+    /// # Errors
+    /// The status with which the request was refused.
     pub(super) fn accept(
         request: Request<RecvStream>,
         respond: SendResponse<Bytes>,
         max_message_bytes: usize,
         backlog: Rc<Backlog>,
         meter: CallMeter,
-    ) -> Option<Self> {
+    ) -> Result<Self, GrpcStatus> {
         let (parts, body) = request.into_parts();
         let responder = Responder {
             respond,
@@ -57,7 +60,7 @@ impl Call {
             Ok((metadata, encoding)) => {
                 let gzip = encoding == Encoding::Gzip;
                 let incoming = Incoming::new(body, max_message_bytes, gzip);
-                Some(Self {
+                Ok(Self {
                     metadata,
                     incoming,
                     responder,
@@ -66,7 +69,7 @@ impl Call {
             }
             Err((http, status)) => {
                 responder.refuse_with(http, &status);
-                None
+                Err(status)
             }
         }
     }

@@ -10,7 +10,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ use super::http_request::{HttpRequest, RequestBody};
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
 use super::socket::{Client, ClientSocket};
-use super::{ConnectionLimits, Handler, Traffic, http1, http2};
+use super::{ConnectionLimits, Handler, Traffic, http1, http2, rejection};
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 use crate::task::spawn_local;
@@ -53,6 +52,7 @@ const RESET_STREAMS: usize = 1 << 17;
 pub(super) const SMALL_FRAMES_BUDGET_BYTES: usize = 64 << 20;
 /// How long a client may take to send its first bytes, and then for the HTTP/2 handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
+const NO_HANDSHAKE: &str = "the client connected and did not begin to speak HTTP in time";
 /// The most calls collected in one round. This limits how long the first one waits.
 const BATCH_CALLS: usize = 256;
 
@@ -98,13 +98,25 @@ async fn detect_and_serve(
         detected = timeout(HANDSHAKE_TIMEOUT, detect(socket)) => detected,
         _ = stopping.wait_for(|stop| *stop) => return,
     };
-    // The client closed the connection or sent nothing.
-    let Ok(Ok((protocol, socket))) = detected else {
-        return;
+    let remote = client.address;
+    let (protocol, socket) = match detected {
+        Ok(Ok(detected)) => detected,
+        // The client closed the connection, as a health check of the port does.
+        Ok(Err(_)) => return,
+        Err(_) => return rejection::connection(remote, &NO_HANDSHAKE),
     };
     match (protocol, traffic) {
         (Protocol::Http1, Traffic::All | Traffic::Http | Traffic::Metrics) => {
-            http1::serve(socket, traffic, client, limits, handler, stopping).await;
+            if let Err(error) =
+                http1::serve(socket, traffic, client, limits, handler, stopping).await
+            {
+                rejection::connection(remote, &format_args!("invalid HTTP/1.1: {error}"));
+            }
+        }
+        (Protocol::Tls, _) => {
+            rejection::connection(remote, &"the client uses TLS, and this address does not");
+            // TLS libraries recognize HTTP's status 400, and tell their user what is wrong.
+            let _refused = http1::serve(socket, traffic, client, limits, handler, stopping).await;
         }
         (Protocol::Http2, Traffic::All | Traffic::Http | Traffic::Metrics) if client.encrypted => {
             let plain = PlainHttp {
@@ -123,7 +135,18 @@ async fn detect_and_serve(
             serve_http2(socket, client, None, limits, handler, stopping).await;
         }
         // As in etcd, the connection is closed without an answer.
-        (Protocol::Http1, Traffic::Grpc) | (Protocol::Http2, Traffic::Http | Traffic::Metrics) => {}
+        (Protocol::Http1, Traffic::Grpc) => {
+            rejection::connection(
+                remote,
+                &"the client uses HTTP/1.1, and this address serves only gRPC",
+            );
+        }
+        (Protocol::Http2, Traffic::Http | Traffic::Metrics) => {
+            rejection::connection(
+                remote,
+                &"the client uses gRPC or HTTP/2, and this address serves only HTTP/1.1",
+            );
+        }
     }
 }
 
@@ -138,8 +161,10 @@ pub(super) async fn serve_http2(
 ) {
     let (socket, write_buffer) = write_buffered(socket);
     let handshake = timeout(HANDSHAKE_TIMEOUT, builder(&limits).handshake(socket));
-    let Ok(Ok(http)) = handshake.await else {
-        return;
+    let http = match handshake.await {
+        Ok(Ok(http)) => http,
+        Ok(Err(error)) => return log_if_refused(client.address, &error),
+        Err(_) => return rejection::connection(client.address, &NO_HANDSHAKE),
     };
     let mut connection = Served::new(http, write_buffer, client, limits.clone(), handler);
     connection.plain_http = plain_http;
@@ -150,6 +175,24 @@ pub(super) async fn serve_http2(
     // Calls that are still open after this time are cut off, because watches never end by
     // themselves.
     let _cut_off = timeout(limits.drain, poll_fn(|cx| connection.poll(cx))).await;
+}
+
+/// Logs the error that has ended a connection, unless the client has ended it.
+fn log_if_refused(remote: Option<SocketAddr>, error: &h2::Error) {
+    if error.is_library() {
+        rejection::connection(remote, &format_args!("invalid HTTP/2: {error}"));
+    }
+}
+
+/// Logs a request that h2 has refused. h2 names the exact cause only in its own debug log.
+fn log_refused_stream(remote: Option<SocketAddr>, code: Reason) {
+    let cause = match code {
+        Reason::REFUSED_STREAM => "the connection has too many open streams",
+        Reason::PROTOCOL_ERROR => "the request is malformed, or its headers are too large",
+        _ => code.description(),
+    };
+    let hint = "--log-level=debug shows more";
+    rejection::request(remote, &format_args!("{cause} (HTTP/2 {code:?}); {hint}"));
 }
 
 /// Serves the requests of an HTTP/2 connection that are not gRPC calls.
@@ -185,8 +228,7 @@ struct Served<H> {
     limits: Rc<ConnectionLimits>,
     handler: Rc<H>,
     meter: Rc<ClientMeter>,
-    /// From the verified certificate of the client.
-    common_name: Option<Arc<str>>,
+    client: Client,
     /// None if all requests are gRPC calls.
     plain_http: Option<PlainHttp>,
     backlog: Rc<Backlog>,
@@ -213,7 +255,7 @@ impl<H: Handler> Served<H> {
             limits,
             meter: handler.connected(client.address),
             handler,
-            common_name: client.common_name,
+            client,
             plain_http: None,
             backlog: Rc::default(),
             batch: Vec::new(),
@@ -231,6 +273,8 @@ impl<H: Handler> Served<H> {
         for _ in 0..pings {
             let (has_calls, was_sent) = (self.http.has_streams(), self.write_buffer.take_sent());
             if self.ping_limit.is_exceeded(now, has_calls, was_sent) {
+                let cause = "the client pings more often than --grpc-keepalive-min-time allows";
+                rejection::connection(self.client.address, &cause);
                 self.write_buffer.explain_goaway(TOO_MANY_PINGS);
                 self.http.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                 return true;
@@ -245,6 +289,9 @@ impl<H: Handler> Served<H> {
         let mut turn = self.poll_turn(cx);
         if turn.is_pending() && self.limit_pings() {
             turn = self.poll_turn(cx);
+        }
+        if let Some(code) = self.write_buffer.take_refusal() {
+            log_refused_stream(self.client.address, code);
         }
         match self.write_buffer.poll_release(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(()),
@@ -276,11 +323,18 @@ impl<H: Handler> Served<H> {
     fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.batch.len() < BATCH_CALLS {
             if !self.backlog.has_room(cx) {
-                return self.http.poll_closed(cx).map(|_ended| ());
+                if let Err(error) = ready!(self.http.poll_closed(cx)) {
+                    log_if_refused(self.client.address, &error);
+                }
+                return Poll::Ready(());
             }
             match ready!(self.http.poll_accept(cx)) {
                 Some(Ok(accepted)) => self.batch.push(accepted),
-                Some(Err(_)) | None => return Poll::Ready(()),
+                Some(Err(error)) => {
+                    log_if_refused(self.client.address, &error);
+                    return Poll::Ready(());
+                }
+                None => return Poll::Ready(()),
             }
         }
         Poll::Pending
@@ -305,11 +359,16 @@ impl<H: Handler> Served<H> {
                 self.backlog.clone(),
                 meter,
             );
-            if let Some(mut call) = call {
-                if !call.metadata.through_gateway {
-                    call.metadata.common_name.clone_from(&self.common_name);
+            match call {
+                Ok(mut call) => {
+                    if !call.metadata.through_gateway {
+                        call.metadata
+                            .common_name
+                            .clone_from(&self.client.common_name);
+                    }
+                    self.handler.handle(call);
                 }
-                self.handler.handle(call);
+                Err(status) => rejection::request(self.client.address, &status.message),
             }
         }
     }

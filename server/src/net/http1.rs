@@ -27,6 +27,9 @@ const HEADERS_TIMEOUT: Duration = Duration::from_secs(120);
 const HEADERS_BYTES: usize = 64 << 10;
 
 /// Serves a connection until it ends.
+///
+/// # Errors
+/// A request could not be parsed. It was answered with a status of 400 or above.
 pub(super) async fn serve(
     socket: ClientSocket,
     traffic: Traffic,
@@ -34,7 +37,7 @@ pub(super) async fn serve(
     limits: Rc<ConnectionLimits>,
     handler: Rc<impl Handler>,
     mut stopping: watch::Receiver<bool>,
-) {
+) -> hyper::Result<()> {
     let drain = limits.drain;
     let services = Rc::new(Loopback::new(limits, handler.clone(), stopping.clone()));
     let service = service_fn(move |request: Request<Incoming>| {
@@ -59,9 +62,13 @@ pub(super) async fn serve(
             .serve_connection(TokioIo::new(socket), service)
     );
     tokio::select! {
-        // Errors concern only this client.
-        _ended = connection.as_mut() => return,
+        ended = connection.as_mut() => return match ended {
+            Err(error) if error.is_parse() => Err(error),
+            // After any other error the client has gone, or was idle for too long.
+            Ok(()) | Err(_) => Ok(()),
+        },
         _ = stopping.wait_for(|stop| *stop) => connection.as_mut().graceful_shutdown(),
     }
     let _cut_off = timeout(drain, connection).await;
+    Ok(())
 }

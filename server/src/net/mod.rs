@@ -19,6 +19,7 @@ mod http_request;
 mod listener;
 mod loopback;
 mod protocol;
+pub(crate) mod rejection;
 mod shard;
 mod socket;
 

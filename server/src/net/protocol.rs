@@ -12,6 +12,8 @@ use super::socket::ClientSocket;
 
 /// The first bytes of every HTTP/2 client. No HTTP/1.1 method begins with them.
 const HTTP2_PREFACE: &[u8] = b"PRI ";
+/// The first byte of a TLS handshake.
+const TLS_HANDSHAKE: u8 = 0x16;
 /// The size of the first read. It fits the first frames of a usual HTTP/2 client, or a small
 /// HTTP/1.1 request.
 const FIRST_READ_BYTES: usize = 512;
@@ -21,6 +23,8 @@ const FIRST_READ_BYTES: usize = 512;
 pub(super) enum Protocol {
     Http1,
     Http2,
+    /// The client expects TLS on a port without it.
+    Tls,
 }
 
 /// A socket from which the first bytes have already been read. Readers get them again.
@@ -43,6 +47,8 @@ pub(super) async fn detect(mut stream: ClientSocket) -> io::Result<(Protocol, Cl
             Protocol::Http2
         } else if HTTP2_PREFACE.starts_with(&first) {
             continue;
+        } else if first[0] == TLS_HANDSHAKE {
+            Protocol::Tls
         } else {
             Protocol::Http1
         };
@@ -120,6 +126,7 @@ mod tests {
         for (pieces, protocol) in [
             (&[&preface[..]][..], Protocol::Http2),
             (&[b"P", b"R", b"I", b" ", b"* HTTP/2.0"], Protocol::Http2),
+            (&[b"\x16\x03\x01"], Protocol::Tls),
             (&[b"GET / HTTP/1.1\r\n\r\n"], Protocol::Http1),
             (&[b"P", b"OST / HTTP/1.1\r\n\r\n"], Protocol::Http1),
             (&[b"PR", b"OPFIND / HTTP/1.1\r\n\r\n"], Protocol::Http1),

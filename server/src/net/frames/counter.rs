@@ -1,12 +1,15 @@
-//! Counts the HTTP/2 frames that the limit on pings depends on. h2 reports neither the pings that it answers nor the
-//! frames that it writes, so they are found in the bytes of the connection.
+//! Counts the HTTP/2 frames that the limit on pings depends on, and finds the requests that h2 has
+//! refused. h2 reports neither the pings that it answers nor the frames that it writes, so they are
+//! found in the bytes of the connection.
 
-/// The length of HTTP/2's connection preface, which is not a frame.
-const PREFACE_BYTES: usize = 24;
-const HEAD_BYTES: usize = 9;
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const PING: u8 = 6;
+use h2::Reason;
+
+use super::head::{DATA, HEAD_BYTES, HEADERS, Head, PING, PREFACE_BYTES, RST_STREAM};
+
+/// The length of the error code, which is all that follows the head of a RST_STREAM frame.
+const CODE_BYTES: usize = 4;
+/// The codes with which streams end in normal operation.
+const NOT_REFUSALS: [Reason; 3] = [Reason::NO_ERROR, Reason::CANCEL, Reason::STREAM_CLOSED];
 const ACK: u8 = 1;
 
 /// Counts some of the frames in one direction of a connection.
@@ -15,9 +18,10 @@ pub(super) struct FrameCounter {
     is_counted: fn(u8, u8) -> bool,
     /// How many bytes of the current frame or preface are still to be skipped.
     to_skip: usize,
-    /// The part of the next frame's header that has arrived.
+    /// The part of the next frame's head that has arrived, and of the code in a RST_STREAM frame.
     head: Vec<u8>,
     count: u64,
+    refusal: Option<Reason>,
 }
 
 impl FrameCounter {
@@ -39,12 +43,18 @@ impl FrameCounter {
             to_skip,
             head: Vec::new(),
             count: 0,
+            refusal: None,
         }
     }
 
     /// Returns the number of frames since the last call.
     pub(super) fn take(&mut self) -> u64 {
         std::mem::take(&mut self.count)
+    }
+
+    /// Returns the code of the latest refusal of a stream, if there was one since the last call.
+    pub(super) fn take_refusal(&mut self) -> Option<Reason> {
+        self.refusal.take()
     }
 
     /// Reads the next bytes of this direction.
@@ -56,18 +66,36 @@ impl FrameCounter {
             if bytes.is_empty() {
                 return;
             }
-            let missing = HEAD_BYTES - self.head.len();
+            let wanted = if self.head.len() < HEAD_BYTES {
+                HEAD_BYTES
+            } else {
+                HEAD_BYTES + CODE_BYTES
+            };
+            let missing = wanted - self.head.len();
             let (head, rest) = bytes.split_at(missing.min(bytes.len()));
             self.head.extend_from_slice(head);
             bytes = rest;
-            if let [high, middle, low, kind, flags, ..] = self.head[..]
-                && self.head.len() == HEAD_BYTES
-            {
-                self.to_skip = u32::from_be_bytes([0, high, middle, low]) as usize;
-                self.count += u64::from((self.is_counted)(kind, flags));
-                self.head.clear();
-            }
+            self.note_if_complete();
         }
+    }
+
+    fn note_if_complete(&mut self) {
+        let Some(head) = Head::parse(&self.head) else {
+            return;
+        };
+        if head.kind == RST_STREAM && head.length == CODE_BYTES {
+            let Some(code) = self.head[HEAD_BYTES..].first_chunk() else {
+                return;
+            };
+            let code = Reason::from(u32::from_be_bytes(*code));
+            if !NOT_REFUSALS.contains(&code) {
+                self.refusal = Some(code);
+            }
+        } else {
+            self.to_skip = head.length;
+            self.count += u64::from((self.is_counted)(head.kind, head.flags));
+        }
+        self.head.clear();
     }
 }
 
@@ -82,12 +110,15 @@ mod tests {
             frame.resize(HEAD_BYTES + payload, PING);
             frame
         };
+        let reset = |code| vec![0, 0, 4, RST_STREAM, 0, 0, 0, 0, 1, 0, 0, 0, code];
         let frames = [
             frame(4, 0, 0),
             frame(PING, 0, 8),
             frame(HEADERS, 0, 20),
             frame(DATA, 0, 200),
+            reset(7),
             frame(DATA, 1, 0),
+            reset(8),
             frame(PING, ACK, 8),
             frame(PING, 0, 8),
         ]
@@ -101,6 +132,7 @@ mod tests {
                 bytes.chunks(step).for_each(|some| counter.read(some));
                 assert_eq!(counter.take(), expected, "cut every {step} bytes");
                 assert_eq!(counter.take(), 0);
+                assert_eq!(counter.take_refusal(), Some(Reason::REFUSED_STREAM));
             }
         }
     }

@@ -1,7 +1,9 @@
 //! What the member needs from HTTP/2 and `h2` does not offer. It is done on the frames of a
 //! connection, between the socket and `h2`.
 
+mod authority;
 mod counter;
+mod head;
 mod ping_limit;
 mod write_buffer;
 

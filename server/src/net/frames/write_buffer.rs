@@ -11,8 +11,10 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+use h2::Reason;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::authority::AuthorityFilter;
 use super::counter::FrameCounter;
 use crate::net::socket::ClientSocket;
 
@@ -30,6 +32,8 @@ pub(in crate::net) struct WriteBuffer(Rc<RefCell<Socket>>);
 
 struct Socket {
     stream: ClientSocket,
+    /// None once the first request has shown that the client needs no filter.
+    filter: Option<AuthorityFilter>,
     /// The bytes that h2 has written. The first `sent` of them have been written to the stream.
     held: Vec<u8>,
     sent: usize,
@@ -44,6 +48,7 @@ struct Socket {
 pub(in crate::net) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, WriteBuffer) {
     let socket = Rc::new(RefCell::new(Socket {
         stream,
+        filter: Some(AuthorityFilter::new()),
         held: Vec::new(),
         sent: 0,
         holding: false,
@@ -68,6 +73,11 @@ impl WriteBuffer {
     /// Whether headers or data were written since the last call.
     pub(in crate::net) fn take_sent(&self) -> bool {
         self.0.borrow_mut().answers.take() > 0
+    }
+
+    /// Returns the code with which h2 has refused a request since the last call, if it has.
+    pub(in crate::net) fn take_refusal(&self) -> Option<Reason> {
+        self.0.borrow_mut().answers.take_refusal()
     }
 
     /// Sets the reason for the GOAWAY frame that closes the connection.
@@ -125,7 +135,12 @@ impl AsyncRead for BufferedSocket {
     ) -> Poll<io::Result<()>> {
         let socket = &mut *self.0.borrow_mut();
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut socket.stream).poll_read(cx, buffer))?;
+        if let Some(filter) = &mut socket.filter {
+            ready!(filter.poll_read(cx, &mut socket.stream, buffer))?;
+            socket.filter.take_if(|filter| filter.is_finished());
+        } else {
+            ready!(Pin::new(&mut socket.stream).poll_read(cx, buffer))?;
+        }
         socket.pings.read(&buffer.filled()[before..]);
         Poll::Ready(Ok(()))
     }
