@@ -1,6 +1,7 @@
 //! Checks the host and the origin of HTTP requests. `--host-whitelist` protects against DNS
 //! rebinding. `--cors` lists the origins whose web pages may read answers. As in etcd, requests
 //! from other origins are answered too, but the browser does not show the answer to the page.
+//! A browser hides nothing of a WebSocket, so its handshake is refused instead.
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
@@ -16,12 +17,17 @@ use crate::net::{HttpRequest, rejection};
 
 /// etcd's answer to users of certificates.
 const NAME_IS_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected";
+const FOREIGN_PAGE: &str = "--cors does not allow pages of this origin to open a WebSocket";
 /// Allows every host or origin.
 const ANY: &str = "*";
 
 /// Returns the answer to a request that is not allowed, or None if it is allowed.
 pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<Answer> {
     let client = &request.client;
+    if gateway::is_handshake(&request.head) && is_foreign_page(&member.config, &request.head) {
+        rejection::request(client.address, &FOREIGN_PAGE);
+        return Some(text(StatusCode::FORBIDDEN, FOREIGN_PAGE));
+    }
     if !client.encrypted {
         return refuse_unknown_host(&member.config, &request.head);
     }
@@ -50,6 +56,22 @@ fn refuse_unknown_host(config: &Config, head: &Parts) -> Option<Answer> {
     }
     rejection::host(host);
     Some(text(StatusCode::MISDIRECTED_REQUEST, unknown_host(host)))
+}
+
+/// Whether a request comes from a page that may not read answers. Clients that are not browsers
+/// send no origin, or that of the member.
+fn is_foreign_page(config: &Config, head: &Parts) -> bool {
+    let Some(origin) = head.headers.get(ORIGIN) else {
+        return false;
+    };
+    let host = origin
+        .to_str()
+        .ok()
+        .and_then(|origin| origin.split_once("://"));
+    let is_own = host
+        .zip(head.headers.get(HOST))
+        .is_some_and(|((_, host), own)| host == own);
+    !is_own && allowed_origin(config, head).is_none()
 }
 
 /// Returns the origin whose pages may read the answer.

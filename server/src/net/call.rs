@@ -11,7 +11,7 @@ use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
 
 use super::backlog::Backlog;
 use super::grpc::{self, Closed, Incoming, Metadata, Outgoing, PREFIX_BYTES};
@@ -26,7 +26,8 @@ const ANSWER_OVERHEAD_BYTES: usize = 1 << 10;
 pub struct Call {
     /// The request's headers that services use.
     pub metadata: Metadata,
-    parts: Parts,
+    /// The other headers are not kept, because they may be large and the call may wait.
+    uri: Uri,
     incoming: Incoming,
     responder: Responder,
 }
@@ -64,7 +65,7 @@ impl Call {
                     metadata,
                     incoming,
                     responder,
-                    parts,
+                    uri: parts.uri,
                 })
             }
             Err((http, status)) => {
@@ -76,7 +77,7 @@ impl Call {
 
     /// The path `/service/method` from the request.
     pub fn path(&self) -> &str {
-        self.parts.uri.path()
+        self.uri.path()
     }
 
     /// Reads the message of a unary call and passes it to `then`. Usually the message has already

@@ -29,7 +29,7 @@ use super::http_request::{HttpRequest, RequestBody};
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
 use super::socket::{Client, ClientSocket};
-use super::{ConnectionLimits, Handler, Traffic, http1, http2, rejection};
+use super::{ConnectionLimits, HEADERS_BYTES, Handler, Traffic, http1, http2, rejection};
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 use crate::task::spawn_local;
@@ -40,7 +40,6 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// How much one stream may queue before [`Outgoing::ready`](super::grpc::Outgoing::ready) waits.
 const SEND_BUFFER_BYTES: usize = 1 << 20;
-const HEADER_LIST_BYTES: u32 = 64 << 10;
 /// The most streams on one connection, whatever the configuration allows. Each costs about a
 /// kilobyte. A client that needs more waits or opens another connection.
 const MAX_STREAMS: u32 = 1 << 16;
@@ -110,7 +109,7 @@ async fn detect_and_serve(
             if let Err(error) =
                 http1::serve(socket, traffic, client, limits, handler, stopping).await
             {
-                rejection::connection(remote, &format_args!("invalid HTTP/1.1: {error}"));
+                rejection::connection(remote, &error);
             }
         }
         (Protocol::Tls, _) => {
@@ -179,9 +178,14 @@ pub(super) async fn serve_http2(
 
 /// Logs the error that has ended a connection, unless the client has ended it.
 fn log_if_refused(remote: Option<SocketAddr>, error: &h2::Error) {
-    if error.is_library() {
-        rejection::connection(remote, &format_args!("invalid HTTP/2: {error}"));
-    }
+    let Some(code) = error.reason().filter(|_| error.is_library()) else {
+        return;
+    };
+    let cause = match code {
+        Reason::ENHANCE_YOUR_CALM => "the headers are too large, or too many frames are unread",
+        _ => code.description(),
+    };
+    rejection::connection(remote, &format_args!("invalid HTTP/2: {cause}"));
 }
 
 /// Logs a request that h2 has refused. h2 names the exact cause only in its own debug log.
@@ -419,7 +423,7 @@ fn builder(limits: &ConnectionLimits) -> Builder {
         .initial_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_send_buffer_size(SEND_BUFFER_BYTES)
-        .max_header_list_size(HEADER_LIST_BYTES)
+        .max_header_list_size(HEADERS_BYTES as u32)
         .max_concurrent_streams(limits.max_concurrent_streams.min(MAX_STREAMS))
         .max_concurrent_reset_streams(RESET_STREAMS)
         .max_pending_accept_reset_streams(RESET_STREAMS)

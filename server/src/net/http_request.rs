@@ -9,9 +9,11 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures::Stream;
+use futures::future::LocalBoxFuture;
 use h2::RecvStream;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
+use tokio::sync::mpsc;
 
 use super::Traffic;
 use super::loopback::Loopback;
@@ -37,6 +39,8 @@ pub enum RequestBody {
     Http1(Incoming),
     /// Of HTTP/2.
     Http2(RecvStream),
+    /// The messages of a WebSocket, each as one line. It ends only with the connection.
+    WebSocket(mpsc::Receiver<Bytes>),
 }
 
 /// The body of an answer.
@@ -45,6 +49,16 @@ pub enum ResponseBody {
     Whole(Bytes),
     /// Pieces that are sent as soon as they are ready.
     Stream(Pin<Box<dyn Stream<Item = Bytes>>>),
+    /// No body: the connection becomes a WebSocket. The status must be 101.
+    WebSocket(WebSocketCall),
+}
+
+/// What a WebSocket carries.
+pub struct WebSocketCall {
+    /// The largest message that the client may send.
+    pub max_message_bytes: usize,
+    /// Takes the client's messages and returns the answer. Each of its pieces must be one line of text.
+    pub start: Box<dyn FnOnce(RequestBody) -> LocalBoxFuture<'static, ResponseBody>>,
 }
 
 impl Body for RequestBody {
@@ -68,6 +82,9 @@ impl Body for RequestBody {
                 }
                 Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
             }
+            Self::WebSocket(lines) => lines
+                .poll_recv(cx)
+                .map(|line| line.map(|line| Ok(Frame::data(line)))),
         }
     }
 }
@@ -94,6 +111,7 @@ impl Body for ResponseBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match &mut *self {
             Self::Whole(bytes) if bytes.is_empty() => Poll::Ready(None),
+            Self::WebSocket(_) => Poll::Ready(None),
             Self::Whole(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
             Self::Stream(pieces) => pieces
                 .as_mut()
@@ -109,7 +127,7 @@ impl Body for ResponseBody {
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Self::Stream(_) => SizeHint::default(),
+            Self::Stream(_) | Self::WebSocket(_) => SizeHint::default(),
         }
     }
 }

@@ -22,6 +22,7 @@ mod protocol;
 pub(crate) mod rejection;
 mod shard;
 mod socket;
+mod websocket;
 
 #[cfg(test)]
 mod tests;
@@ -38,10 +39,13 @@ pub use call::{Call, Responder};
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 
-pub use http_request::{HttpRequest, RequestBody, ResponseBody};
+pub use http_request::{HttpRequest, RequestBody, ResponseBody, WebSocketCall};
 pub use listener::{Bound, SocketFiles, bind};
 pub use loopback::{Answers, Loopback, Requests};
 pub use shard::{Shards, StartShards};
+
+/// The most bytes in the headers of a request, in either version of HTTP: the limit of Go's server.
+const HEADERS_BYTES: usize = (1 << 20) + 4096;
 
 /// Executes the calls and HTTP requests of one shard.
 pub trait Handler: 'static {

@@ -15,6 +15,10 @@ use super::listener::Bound;
 use super::{ConnectionLimits, Handler, Traffic, acceptor, connection};
 use crate::task::boxed;
 
+/// The stack of a thread. The gateway needs up to 2 MiB for the deepest transaction in a build that is
+/// not optimised. Only the pages that are used take memory.
+const STACK_BYTES: usize = 8 << 20;
+
 /// The running shards and the acceptor.
 pub struct Shards {
     threads: Vec<JoinHandle<()>>,
@@ -96,9 +100,11 @@ pub(super) fn spawn(
     run: impl FnOnce(LocalRuntime) + Send + 'static,
 ) -> io::Result<JoinHandle<()>> {
     let (built, outcome) = std::sync::mpsc::channel();
-    let thread = thread::Builder::new().name(name).spawn(move || {
+    let thread = thread::Builder::new().name(name).stack_size(STACK_BYTES);
+    let thread = thread.spawn(move || {
         let runtime = Builder::new_current_thread()
             .enable_all()
+            .thread_stack_size(STACK_BYTES)
             .build_local(LocalOptions::default());
         match runtime {
             // This send fails only if the starting thread has ended.

@@ -8,9 +8,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 /// All kinds have this one type, so that h2 and hyper are compiled once.
 pub(super) type ClientSocket = Box<dyn ByteStream>;
 
-pub(super) trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
+pub(super) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<S: AsyncRead + AsyncWrite + Unpin> ByteStream for S {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
 /// The client of a connection.
 #[derive(Clone, Default)]

@@ -394,8 +394,9 @@ async fn one_port_serves_http_1_and_grpc() {
 #[tokio::test]
 async fn http_1_headers_have_a_size_limit() {
     let port = Port::open();
-    let field = format!("X-Field: {}\r\n", "x".repeat(1000)).repeat(70);
-    let request = format!("GET / HTTP/1.1\r\n{field}");
+    // The server reads all of it. Unread bytes would reset the connection before the answer is read.
+    let mut request = "GET / HTTP/1.1\r\nX-Field: ".to_owned();
+    request.push_str(&"x".repeat(super::HEADERS_BYTES - request.len()));
     let answer = exchange(port.address, request.into()).await;
     assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
 }

@@ -1,6 +1,7 @@
 //! Reads JSON documents from an HTTP body: a single one, or several in a row for a stream. The
 //! buffer has a size limit.
 
+use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::time::Duration;
@@ -10,14 +11,15 @@ use http_body::Body as _;
 use prost_reflect::MessageDescriptor;
 use tokio::time::timeout;
 
-use super::json;
+use super::{read, translate};
 use crate::error::{Code, GrpcStatus};
 use crate::net::RequestBody;
 
-/// The largest document that a stream may use while the body is still arriving. Each new piece
-/// makes the gateway parse the unread bytes again, so they must be few. A larger document is used
-/// when the body has ended.
-const STREAMED_DOCUMENT_BYTES: usize = 64 << 10;
+/// An incomplete document up to this size is parsed again after each piece of the body. A larger one
+/// is parsed again when it has grown by a share of its size, or the body has ended. That keeps the
+/// work linear.
+const REPARSED_BYTES: usize = 64 << 10;
+const GROWTH_SHARE: usize = 8;
 /// How long a client may take to send the body of a unary call.
 const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -26,27 +28,34 @@ pub(super) struct Documents {
     body: RequestBody,
     limit_bytes: usize,
     unread: BytesMut,
+    /// The size of `unread` when it was last found to be incomplete.
+    incomplete_bytes: usize,
     ended: bool,
 }
 
 impl Documents {
-    /// `message_bytes` is the size limit of a gRPC message. The JSON form may be twice as large,
-    /// because of base64, names and white space.
-    pub(super) fn new(body: RequestBody, message_bytes: usize) -> Self {
+    /// Reads documents of at most `limit_bytes`.
+    pub(super) fn new(body: RequestBody, limit_bytes: usize) -> Self {
         Self {
             body,
-            limit_bytes: 2 * message_bytes,
+            limit_bytes,
             unread: BytesMut::new(),
+            incomplete_bytes: 0,
             ended: false,
         }
     }
 
-    /// Returns the whole body.
+    /// Returns the request of a call that takes one: the whole body, or the first document of a
+    /// WebSocket, whose body does not end.
     ///
     /// # Errors
     /// The body is too large, takes too long or is incomplete.
-    pub(super) async fn whole(mut self) -> Result<Bytes, GrpcStatus> {
+    pub(super) async fn only(mut self) -> Result<Bytes, GrpcStatus> {
         let read = async {
+            if matches!(self.body, RequestBody::WebSocket(_)) {
+                let first = self.next_document().await?;
+                return first.ok_or_else(GrpcStatus::cancelled);
+            }
             while !self.ended {
                 if let Err(refusal) = self.read_piece().await {
                     // Many clients read the answer only after they have sent the whole body.
@@ -69,11 +78,23 @@ impl Documents {
         &mut self,
         kind: &MessageDescriptor,
     ) -> Result<Option<Bytes>, GrpcStatus> {
+        let Some(document) = self.next_document().await? else {
+            return Ok(None);
+        };
+        let message = translate::from_json(kind.clone(), document).await;
+        message.map(Some).map_err(|status| match status.code {
+            Code::InvalidArgument => undecodable(status.message),
+            _ => status,
+        })
+    }
+
+    async fn next_document(&mut self) -> Result<Option<Bytes>, GrpcStatus> {
         loop {
-            let complete = self.ended || self.unread.len() <= STREAMED_DOCUMENT_BYTES;
-            if complete && let Some(document) = self.take_document()? {
-                let message = json::read(kind.clone(), &document).map_err(undecodable)?;
-                return Ok(Some(message));
+            let has_grown =
+                self.unread.len() - self.incomplete_bytes >= self.incomplete_bytes / GROWTH_SHARE;
+            let is_due = self.ended || self.incomplete_bytes <= REPARSED_BYTES || has_grown;
+            if is_due && let Some(document) = self.take_document()? {
+                return Ok(Some(document.freeze()));
             }
             if self.ended {
                 return Ok(None);
@@ -84,13 +105,17 @@ impl Documents {
 
     /// Returns the first document if it is complete.
     fn take_document(&mut self) -> Result<Option<BytesMut>, GrpcStatus> {
-        match json::first_value(&self.unread) {
+        self.incomplete_bytes = 0;
+        match read::first_value(&self.unread) {
             Ok(Some(length)) => Ok(Some(self.unread.split_to(length))),
             Ok(None) => {
                 self.unread.clear();
                 Ok(None)
             }
-            Err(error) if error.is_eof() && !self.ended => Ok(None),
+            Err(error) if error.is_eof() && !self.ended => {
+                self.incomplete_bytes = self.unread.len();
+                Ok(None)
+            }
             Err(error) => Err(undecodable(error)),
         }
     }
@@ -118,7 +143,7 @@ impl Documents {
     }
 }
 
-fn undecodable(error: serde_json::Error) -> GrpcStatus {
+fn undecodable(error: impl Display) -> GrpcStatus {
     GrpcStatus::new(
         Code::InvalidArgument,
         format!("Failed to decode request: {error}"),

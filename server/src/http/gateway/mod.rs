@@ -4,19 +4,33 @@
 
 mod body;
 mod headers;
-mod json;
+mod read;
 mod status;
 mod stream;
 mod translate;
+mod websocket;
+mod write;
 
+use std::sync::LazyLock;
+
+use futures::FutureExt as _;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, Method, Response};
+use prost_reflect::{DescriptorPool, MethodDescriptor};
 
 use super::{Answer, FindRpc, JSON};
 use crate::error::{Code, GrpcStatus};
 use crate::net::{HttpRequest, ResponseBody};
+use crate::rpc::Rpc;
 use body::Documents;
 use stream::Exchange;
+pub(super) use websocket::is_handshake;
+
+/// Decoded by the first request to the gateway.
+static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    DescriptorPool::decode(keystead_proto::DESCRIPTORS)
+        .expect("the descriptors are generated with the messages")
+});
 
 /// The content type of the gRPC answer. grpc-gateway sends it in this header.
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
@@ -38,6 +52,16 @@ pub(super) async fn answer(
     find_rpc: FindRpc,
     max_message_bytes: usize,
 ) -> Answer {
+    // The JSON form of a message may be twice as large, because of base64, names and white space.
+    let limit_bytes = 2 * max_message_bytes;
+    if is_handshake(&request.head) {
+        let post = move |request| post(request, find_rpc, limit_bytes).boxed_local();
+        return websocket::accept(request, limit_bytes, post);
+    }
+    post(request, find_rpc, limit_bytes).await
+}
+
+async fn post(request: HttpRequest, find_rpc: FindRpc, limit_bytes: usize) -> Answer {
     let Some(rpc) = below_version(request.head.uri.path()).and_then(find_rpc) else {
         return status::refuse(&GrpcStatus::new(Code::NotFound, "Not Found"));
     };
@@ -45,24 +69,20 @@ pub(super) async fn answer(
         let status = GrpcStatus::new(Code::Unimplemented, "Method Not Allowed");
         return status::refuse(&status);
     }
-    call(rpc.path, request, max_message_bytes)
+    call(rpc, request, limit_bytes)
         .await
         .unwrap_or_else(|status| status::refuse(&status))
 }
 
-async fn call(
-    path: &'static str,
-    request: HttpRequest,
-    max_message_bytes: usize,
-) -> Result<Answer, GrpcStatus> {
-    let method = json::describe(path).expect("a test compares the paths with the .proto files");
-    let head = headers::for_grpc(path, &request.head.headers)?;
-    let documents = Documents::new(request.body, max_message_bytes);
+async fn call(rpc: &Rpc, request: HttpRequest, limit_bytes: usize) -> Result<Answer, GrpcStatus> {
+    let method = describe(rpc).expect("a test compares the paths with the .proto files");
+    let head = headers::for_grpc(rpc.path, &request.head.headers)?;
+    let documents = Documents::new(request.body, limit_bytes);
     let exchange = if method.is_client_streaming() {
         let (requests, answers) = request.services.call(head).await?;
         Exchange::of_many(documents, method.input(), requests, answers)
     } else {
-        let message = translate::from_json(method.input(), documents.whole().await?).await?;
+        let message = translate::from_json(method.input(), documents.only().await?).await?;
         let (requests, answers) = request.services.call(head).await?;
         Exchange::of_one(message, requests, answers)
     };
@@ -73,6 +93,12 @@ async fn call(
     let message = exchange.only().await?;
     let document = translate::to_json(method.output(), message, "", "").await?;
     Ok(success(ResponseBody::Whole(document)))
+}
+
+fn describe(rpc: &Rpc) -> Option<MethodDescriptor> {
+    let (service, name) = rpc.names();
+    let service = DESCRIPTORS.get_service_by_name(service)?;
+    service.methods().find(|method| method.name() == name)
 }
 
 /// Creates a successful answer.

@@ -7,7 +7,8 @@ use keystead_state::Refusal;
 use prost_reflect::MessageDescriptor;
 use tokio::task::spawn_blocking;
 
-use super::json;
+use super::read::{self, Unreadable};
+use super::write;
 use crate::error::{Code, GrpcStatus};
 
 /// The largest message that is converted on the shard's thread. This takes about a millisecond.
@@ -18,8 +19,12 @@ const INLINE_BYTES: usize = 64 << 10;
 /// # Errors
 /// The body is not JSON or does not fit the message type.
 pub(super) async fn from_json(kind: MessageDescriptor, body: Bytes) -> Result<Bytes, GrpcStatus> {
-    let message = run(body.len(), move || json::read(kind, &body)).await?;
-    message.map_err(|error| GrpcStatus::new(Code::InvalidArgument, error.to_string()))
+    let message = run(body.len(), move || read::message(&kind, &body)).await?;
+    message.map_err(|error| match error {
+        // The same transactions get this answer over gRPC.
+        Unreadable::TooDeep => Refusal::TooManyOps.into(),
+        error => GrpcStatus::new(Code::InvalidArgument, error.to_string()),
+    })
 }
 
 /// Converts a message to JSON, between the texts `before` and `after`.
@@ -36,7 +41,7 @@ pub(super) async fn to_json(
     let text = run(length, move || {
         let mut text = Vec::with_capacity(2 * length + before.len() + after.len());
         text.extend_from_slice(before.as_bytes());
-        json::write(kind, message, &mut text)?;
+        write::message(kind, message, &mut text)?;
         text.extend_from_slice(after.as_bytes());
         Ok(text.into())
     });
