@@ -8,6 +8,7 @@ use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::handshake;
+use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
@@ -57,7 +58,7 @@ pub async fn http(server: SocketAddr, request: http::request::Builder, body: &st
     let answer = async {
         let socket = TcpStream::connect(server).await.expect("the port listens");
         let (mut requests, connection) = handshake(TokioIo::new(socket)).await.expect("a client");
-        tokio::spawn(connection);
+        tokio::spawn(connection.with_upgrades());
         let mut request = request
             .body(Full::new(Bytes::copy_from_slice(body.as_bytes())))
             .expect("a request");
@@ -97,6 +98,12 @@ impl HttpAnswer {
         let frame = frame.expect("a piece in time")?.expect("a whole body");
         let data = frame.into_data().expect("no trailers");
         Some(String::from_utf8(data.into()).expect("text"))
+    }
+
+    /// The connection after an answer with status 101.
+    pub async fn upgraded(self) -> Upgraded {
+        let upgraded = timeout(TIMEOUT, hyper::upgrade::on(self.0)).await;
+        upgraded.expect("an upgrade in time").expect("an upgrade")
     }
 
     /// The rest of the body.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Request;
-use keystead_tests::{Issued, free_address, mask_json};
+use keystead_tests::{FrameClient, Issued, Kind, free_address, mask_json};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -117,5 +117,18 @@ async fn encrypted_ports_answer_http_requests_over_http2() {
     assert!(keystead[0].contains("200"), "{}", keystead[0]);
     for etcd in transcripts {
         assert_eq!(keystead, etcd);
+    }
+}
+
+#[tokio::test]
+async fn encrypted_ports_serve_any_authority() {
+    let secured = Secured::new();
+    let (ca, root) = (&secured.authority.ca, secured.authority.issue("root"));
+    let flags = secured.flags_with_client_auth();
+    let server = start(Kind::Keystead, &flags, ca, Some(&root)).await;
+    let server = server.expect("only etcd may be missing");
+    for authority in ["127.0.0.1:1,127.0.0.1:2", "#initially=[127.0.0.1:1]"] {
+        let stream = connect(server.address(), ca, &root).await;
+        FrameClient::new(stream).assert_serves(authority).await;
     }
 }
