@@ -1,13 +1,10 @@
 //! Defines the command line and dispatches to the commands. Each command defines its own arguments
-//! in its file. This file has the rules that apply to all of them, so that command lines for
-//! etcdctl work unchanged.
+//! in its file.
 
 use std::ffi::OsString;
-use std::io::{self, Write};
 use std::process::ExitCode;
 
-use clap::builder::Resettable;
-use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::alarm::Alarm;
@@ -34,6 +31,8 @@ use crate::commands::user::User;
 use crate::commands::watch::Watch;
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
+use crate::output::print;
+use crate::pflag::with_pflag_rules;
 use crate::{help, serve, version};
 
 /// A coordination server that etcd's clients can use, and its command line.
@@ -103,57 +102,6 @@ pub fn definition(program: &'static str) -> clap::Command {
         .subcommand(serve.display_order(0))
 }
 
-/// Makes options behave as in Go's pflag: the last one wins, switches may have a value, and values
-/// may begin with a dash. Global options also read their environment variables, unless those are
-/// empty.
-pub fn with_pflag_rules(command: clap::Command) -> clap::Command {
-    command
-        .args_override_self(true)
-        .infer_subcommands(true)
-        // A group without a subcommand prints its help, also if no variable sets an option.
-        .arg_required_else_help(false)
-        .mut_args(|arg| {
-            let arg = match arg.get_action() {
-                ArgAction::SetTrue => switch(arg),
-                ArgAction::Set | ArgAction::Append if !arg.is_positional() => {
-                    arg.allow_hyphen_values(true)
-                }
-                _ => return arg,
-            };
-            if !arg.is_global_set() {
-                return arg;
-            }
-            let name = arg.get_id().as_str().to_ascii_uppercase();
-            let variable = format!("ETCDCTL_{name}");
-            let set = std::env::var_os(&variable).is_some_and(|value| !value.is_empty());
-            arg.env(
-                set.then_some(variable)
-                    .map_or(Resettable::Reset, |name| Resettable::Value(name.into())),
-            )
-            .hide_env(true)
-        })
-        .mut_subcommands(with_pflag_rules)
-}
-
-/// The name of a switch's value in messages.
-pub const SWITCH_VALUE: &str = "true|false";
-
-/// A switch is on without a value. Otherwise its value may have any of Go's spellings of true and
-/// false.
-fn switch(arg: Arg) -> Arg {
-    let arg = match arg.get_default_values() {
-        [] => arg.default_value("false").hide_default_value(true),
-        _ => arg,
-    };
-    arg.action(ArgAction::Set)
-        .num_args(0..=1)
-        .require_equals(true)
-        .default_missing_value("true")
-        .value_parser(serve::value::switch)
-        .hide_possible_values(true)
-        .value_name(SWITCH_VALUE)
-}
-
 /// Parses the arguments, which start with the program's name, and runs the command.
 pub fn run(program: &'static str, args: Vec<OsString>) -> ExitCode {
     let read = definition(program)
@@ -161,11 +109,11 @@ pub fn run(program: &'static str, args: Vec<OsString>) -> ExitCode {
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
     let CommandLine { globals, command } = match read {
         Ok(read) => read,
-        Err(error) => return help::refuse(program, &args, error),
+        Err(error) => return help::refuse(definition(program), &args, error),
     };
     match command {
         Command::Version => return print(version::of(program).as_bytes()),
-        Command::Completion(completion) => return print(&completion.script(program)),
+        Command::Completion(completion) => return print(&completion.script(definition(program))),
         _ => {}
     }
     // Endpoints found through DNS are not added here, because the error already names them.
@@ -177,17 +125,6 @@ pub fn run(program: &'static str, args: Vec<OsString>) -> ExitCode {
     match run_command(globals, command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(&endpoints),
-    }
-}
-
-/// Prints a text. It is no error if the reader has closed the pipe, as `head` does.
-pub fn print(text: &[u8]) -> ExitCode {
-    let mut out = io::stdout().lock();
-    match out.write_all(text).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            CommandError::from(error).report(&[])
-        }
-        _ => ExitCode::SUCCESS,
     }
 }
 

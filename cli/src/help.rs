@@ -1,4 +1,4 @@
-//! What `keystead` answers to arguments that it does not run: help, and errors that suggest the nearest command or option.
+//! What the program answers to arguments that it does not run: help, and errors that suggest the nearest command or option.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -6,7 +6,8 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, Command};
 
-use crate::command_line::{SWITCH_VALUE, definition, print};
+use crate::output::print;
+use crate::pflag::SWITCH_VALUE;
 use crate::version;
 
 /// Commands of Redis, ZooKeeper and etcdctl 2, and the commands that do the same here.
@@ -14,20 +15,20 @@ const SYNONYMS: [(&str, &str); 4] = [("set", "put"), ("rm", "del"), ("ls", "get"
 
 /// Reports why the arguments run no command. The exit code is etcdctl's: 0 if help was printed, also for a command group
 /// without a subcommand.
-pub fn refuse(program: &'static str, args: &[OsString], mut error: clap::Error) -> ExitCode {
+pub fn refuse(definition: Command, args: &[OsString], mut error: clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayVersion => return print(version::text(None).as_bytes()),
         // Parsed again, because only now it is worth the time to prepare the help.
         ErrorKind::DisplayHelp => {
-            let help = with_short_help(definition(program)).try_get_matches_from(args);
+            let help = with_short_help(definition).try_get_matches_from(args);
             let help = help
                 .err()
                 .filter(|help| help.kind() == ErrorKind::DisplayHelp);
             error = help.unwrap_or(error);
         }
-        ErrorKind::MissingSubcommand => return print_group(program, &error),
+        ErrorKind::MissingSubcommand => return print_group(definition, &error),
         ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument => {
-            suggest(program, args, &mut error)
+            suggest(&definition, args, &mut error)
         }
         _ => {}
     }
@@ -40,11 +41,11 @@ pub fn refuse(program: &'static str, args: &[OsString], mut error: clap::Error) 
 }
 
 /// Prints the help of a command group.
-fn print_group(program: &'static str, error: &clap::Error) -> ExitCode {
+fn print_group(definition: Command, error: &clap::Error) -> ExitCode {
     let Some(ContextValue::String(group)) = error.get(ContextKind::InvalidSubcommand) else {
         return ExitCode::FAILURE;
     };
-    let mut definition = with_short_help(definition(program));
+    let mut definition = with_short_help(definition);
     let mut command = &mut definition;
     for name in group.split(' ').skip(1) {
         match command.find_subcommand_mut(name) {
@@ -60,22 +61,25 @@ fn print_group(program: &'static str, error: &clap::Error) -> ExitCode {
 
 /// Lists the global options only in the help of the program, because they are longer than the help of any command.
 fn with_short_help(mut program: Command) -> Command {
-    fn shorten(command: Command) -> Command {
+    fn shorten(command: Command, more: &str) -> Command {
         let example = command.get_after_help().map(ToString::to_string);
-        let more = "`keystead --help` lists the global options.\n\n";
         command
             .mut_args(|arg| match arg.is_global_set() {
                 true => arg.hide(true),
                 false => plain_switch(arg),
             })
             .after_help(more.to_owned() + &example.unwrap_or_default())
-            .mut_subcommands(shorten)
+            .mut_subcommands(|command| shorten(command, more))
     }
+    let more = format!(
+        "`{} --help` lists the global options.\n\n",
+        program.get_name()
+    );
     // Copies the global options to the commands.
     program.build();
     let program = program.mut_subcommands(|command| match command.get_name() {
         "serve" => command,
-        _ => shorten(command),
+        _ => shorten(command, &more),
     });
     program.mut_args(plain_switch)
 }
@@ -92,14 +96,13 @@ fn plain_switch(arg: Arg) -> Arg {
 }
 
 /// Adds the nearest command or option to the error. Clap itself finds none for short names such as `gte` or `--tyr`.
-fn suggest(program: &'static str, args: &[OsString], error: &mut clap::Error) {
+fn suggest(definition: &Command, args: &[OsString], error: &mut clap::Error) {
     let unknown = error.get(ContextKind::InvalidSubcommand);
     let Some(ContextValue::String(unknown)) = unknown.or(error.get(ContextKind::InvalidArg)) else {
         return;
     };
-    let definition = definition(program);
     let before = args.iter().take_while(|arg| *arg != unknown.as_str());
-    let command = before.fold(&definition, |command, arg| {
+    let command = before.fold(definition, |command, arg| {
         command.find_subcommand(arg).unwrap_or(command)
     });
     if error.kind() == ErrorKind::InvalidSubcommand {
@@ -144,6 +147,7 @@ fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a s
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::command_line::definition;
 
     #[test]
     fn an_unknown_command_or_option_suggests_the_nearest() {
@@ -166,7 +170,7 @@ mod tests {
                 .collect();
             let refused = definition("keystead").try_get_matches_from(&args);
             let mut error = refused.expect_err("a word is unknown");
-            suggest("keystead", &args, &mut error);
+            suggest(&definition("keystead"), &args, &mut error);
             let text = error.to_string();
             assert!(text.contains(suggested), "{line}: {text}");
             assert_eq!(text.contains("similar"), !suggested.is_empty(), "{text}");

@@ -12,7 +12,9 @@ mod global_options;
 mod go_format;
 mod help;
 mod output;
+mod pflag;
 mod program_output;
+mod progress_bar;
 mod serve;
 mod version;
 
@@ -42,7 +44,7 @@ fn main() -> ExitCode {
         .is_some_and(|arg| arg == "--version" || arg == "-version")
     {
         // Scripts ask etcd for its version like this.
-        return command_line::print(version::text(None).as_bytes());
+        return output::print(version::text(None).as_bytes());
     }
     command_line::run(program, args)
 }

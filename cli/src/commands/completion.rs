@@ -1,9 +1,7 @@
 //! `completion`: prints completion scripts for shells.
 
-use clap::Args;
+use clap::{Args, Command};
 use clap_complete::Shell;
-
-use crate::command_line::definition;
 
 /// Prints a completion script for a shell
 #[derive(Args)]
@@ -18,10 +16,11 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// The script for a program of this name.
-    pub fn script(&self, program: &'static str) -> Vec<u8> {
+    /// The script for a program with this definition.
+    pub fn script(&self, mut definition: Command) -> Vec<u8> {
+        let program = definition.get_name().to_owned();
         let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut definition(program), program, &mut script);
+        clap_complete::generate(self.shell, &mut definition, program, &mut script);
         script
     }
 }

@@ -5,24 +5,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use indicatif::{ProgressBar, ProgressStyle};
 use keystead_server::Config;
-use keystead_server::snapshot::{self, Progress};
-use tokio::task::spawn_blocking;
+use keystead_server::snapshot;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::answer::Answer;
+use crate::progress_bar::{bytes_bar, with_bar};
 use crate::serve::addresses::DEFAULT_PEER_URL;
 use crate::serve::url;
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
 /// the first one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often to draw the progress of work on a file.
-const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Saves the data of a member, and restores members from a file
 #[derive(Subcommand)]
@@ -114,7 +111,7 @@ async fn save(args: &[String], context: Context) -> Result<()> {
             format!("snapshot must be requested to one selected node, not multiple [{given}]");
         return Err(CommandError::new(Exit::Interrupted, message));
     };
-    let bar = ProgressBar::no_length().with_style(style());
+    let bar = bytes_bar();
     let client = context
         .client
         .with_deadline(context.explicit_timeout.unwrap_or(IDLE_TIMEOUT));
@@ -203,38 +200,4 @@ impl Restore {
             ..Config::default()
         })
     }
-}
-
-/// Runs blocking work on a file, and draws its progress.
-async fn with_bar<T, E>(
-    work: impl FnOnce(&Progress) -> std::result::Result<T, E> + Send + 'static,
-) -> Result<T>
-where
-    T: Send + 'static,
-    E: std::error::Error + Send + 'static,
-{
-    let bar = ProgressBar::no_length().with_style(style());
-    let progress = Progress::default();
-    let counted = progress.clone();
-    let mut working = spawn_blocking(move || work(&counted));
-    let mut draw = tokio::time::interval(DRAW_INTERVAL);
-    let done = loop {
-        tokio::select! {
-            done = &mut working => break done,
-            _ = draw.tick() => {
-                bar.set_length(progress.total());
-                bar.set_position(progress.done());
-            }
-        }
-    };
-    bar.finish_and_clear();
-    let failed = |error: String| CommandError::new(Exit::Error, error);
-    done.map_err(|panic| failed(panic.to_string()))?
-        .map_err(|error| failed(error.to_string()))
-}
-
-fn style() -> ProgressStyle {
-    let template =
-        "{spinner} {bytes} of {total_bytes} {wide_bar:.cyan} {bytes_per_sec}, {eta} left";
-    ProgressStyle::with_template(template).expect("the template is one")
 }

@@ -10,13 +10,13 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser};
 use keystead_client::{self as client, Compare, Op, Relation};
 
 use crate::command_error::{CommandError, Exit, Result};
-use crate::command_line::with_pflag_rules;
 use crate::commands::del::Del;
 use crate::commands::get::Get;
 use crate::commands::put::{Put, no_value};
 use crate::context::{Context, lease_id};
 use crate::go_format::{split_words, trim_line, unquote};
 use crate::output::answer::Answer;
+use crate::pflag::with_pflag_rules;
 
 /// Runs a transaction from the standard input
 #[derive(Args)]

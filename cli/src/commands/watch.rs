@@ -20,11 +20,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::command_error::{CommandError, Exit, Result};
-use crate::command_line::with_pflag_rules;
 use crate::context::{Context, bytes};
 use crate::go_format::{quote, split_words, trim_line};
 use crate::output::Format;
 use crate::output::answer::{Answer, Changes};
+use crate::pflag::with_pflag_rules;
 
 const ARGUMENTS: &str = "bad number of arguments";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";

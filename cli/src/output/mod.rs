@@ -14,6 +14,7 @@ mod simple;
 mod table;
 
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::process::ExitCode;
 
 use anstream::{AutoStream, ColorChoice};
 use anstyle::Style;
@@ -132,6 +133,17 @@ impl Format {
             Format::Table => "table",
             Format::Protobuf => "protobuf",
         }
+    }
+}
+
+/// Prints a text. It is no error if the reader has closed the pipe, as `head` does.
+pub fn print(text: &[u8]) -> ExitCode {
+    let mut out = io::stdout().lock();
+    match out.write_all(text).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            CommandError::from(error).report(&[])
+        }
+        _ => ExitCode::SUCCESS,
     }
 }
 
