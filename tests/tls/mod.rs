@@ -2,6 +2,7 @@
 //! and expect the same.
 
 mod clients;
+mod handshake_errors;
 mod http;
 mod members;
 mod recipe;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::client::TlsStream;
 
-use crate::alerts;
+use crate::handshake_error;
 
 /// An encrypted connection that this process opened. In TLS 1.3 the server refuses a certificate only after the client's
 /// handshake, so the first read returns that error.
@@ -22,7 +22,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for ClientStream<S> {
     ) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0)
             .poll_read(context, buffer)
-            .map_err(alerts::explain)
+            .map_err(handshake_error::explain)
     }
 }
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
-use tokio_rustls::rustls::{ClientConfig, Error, InvalidMessage};
 
 use crate::client_stream::ClientStream;
 use crate::files;
@@ -128,15 +128,6 @@ impl Connector {
             .map(ClientStream)
             .map_err(|error| verifier.explain(error))
     }
-}
-
-/// Whether a handshake failed because the server answered in plain text.
-pub fn is_plain_text(error: &io::Error) -> bool {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-    matches!(
-        cause,
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType))
-    )
 }
 
 impl Shared {

@@ -9,7 +9,7 @@ use tokio::net::lookup_host;
 use tokio::task::spawn_blocking;
 
 use crate::settings::unusable;
-use crate::x509::Certificate;
+use crate::x509::{Certificate, list};
 
 /// Accepts a certificate that contains `address` or a host name with this address, and one without
 /// any names and addresses.
@@ -25,8 +25,12 @@ pub(crate) async fn check(certificate: &Certificate, address: IpAddr) -> io::Res
     if addresses.contains(&address) || !names.is_empty() && leads_here(&names, address).await {
         return Ok(());
     }
+    let names = names.iter().map(ToString::to_string);
+    let hosts = list(&Vec::from_iter(
+        names.chain(addresses.iter().map(ToString::to_string)),
+    ));
     Err(unusable(format!(
-        "the member connects from {address}, but its certificate is for {names:?} and {addresses:?}"
+        "the member connects from {address}, but its certificate is for {hosts}"
     )))
 }
 

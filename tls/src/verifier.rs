@@ -53,7 +53,7 @@ impl Verifier {
             Some(refusal) => {
                 io::Error::new(error.kind(), format!("invalid peer certificate: {refusal}"))
             }
-            None => crate::alerts::explain(error),
+            None => crate::handshake_error::explain(error),
         }
     }
 

@@ -14,4 +14,4 @@ mod refusal;
 
 pub(crate) use certificate::Certificate;
 pub(crate) use extensions::Purpose;
-pub(crate) use refusal::{Cause, Refusal};
+pub(crate) use refusal::{Cause, Refusal, list};

@@ -46,7 +46,7 @@ pub(crate) enum Cause {
     NameConstraint(String),
     #[error("has policy constraints or mappings, and its chain has no common unmapped policy")]
     Policy,
-    #[error("is not valid for name {host:?}; its alternative names are {names:?}")]
+    #[error("is not valid for name {host:?}; {}", alternative_names(.names))]
     Host { host: String, names: Vec<String> },
     #[error("is revoked")]
     Revoked,
@@ -69,6 +69,18 @@ impl Cause {
             _ => CertificateError::BadEncoding,
         }
     }
+}
+
+fn alternative_names(names: &[String]) -> String {
+    match names {
+        [] => "it has no alternative names, and the common name does not count".to_owned(),
+        _ => format!("its alternative names are {}", list(names)),
+    }
+}
+
+/// Joins names for a message. The other side chooses them, so control characters are escaped.
+pub(crate) fn list(names: &[String]) -> String {
+    names.join(", ").escape_debug().to_string()
 }
 
 pub(super) fn malformed(what: impl Into<String>) -> Cause {
