@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
@@ -43,6 +44,8 @@ pub struct Flushed {
     pub bytes: u64,
     /// What the caller stored with the last durable entry. `None` before the first.
     pub applied: Option<Bytes>,
+    /// How long the commit of each transaction took: writing its pages and syncing them.
+    pub commits: Vec<Duration>,
 }
 
 /// Why the flusher failed. Everything that was durable before still is.
@@ -98,7 +101,8 @@ impl Flusher {
             let Some(last) = batch.last().cloned() else {
                 break;
             };
-            let rows = self.retry_once(|flusher| flusher.write(&batch, &last))?;
+            let (rows, commit) = self.retry_once(|flusher| flusher.write(&batch, &last))?;
+            flushed.commits.push(commit);
             self.checkpoints.add_rows(rows);
             flushed.rows += rows;
             flushed.bytes += batch.iter().map(|entry| entry.cost() as u64).sum::<u64>();
@@ -170,7 +174,12 @@ impl Flusher {
         }
     }
 
-    fn write(&mut self, batch: &[Arc<SealedEntry>], last: &SealedEntry) -> Result<u64, FlushError> {
+    /// Writes one transaction. Returns the number of its rows and the duration of its commit.
+    fn write(
+        &mut self,
+        batch: &[Arc<SealedEntry>],
+        last: &SealedEntry,
+    ) -> Result<(u64, Duration), FlushError> {
         if !self.fits_map(batch.iter().map(|entry| entry.cost() as u64).sum()) {
             return Err(FlushError::Full);
         }
@@ -190,14 +199,16 @@ impl Flusher {
         for table in batch.iter().flat_map(|entry| &entry.tables) {
             txn.set(&table.key, table.value.as_deref())?;
         }
+        let began = Instant::now();
         txn.commit(&durable)?;
+        let commit = began.elapsed();
         self.begin_hash(batch);
         self.set_durable(durable);
         self.update_sizes(&env)?;
         self.reserve_is_open &= self.free_in_map() < 2 * self.shared.options.reserve_bytes;
         AtomicCounters::add(&self.shared.counters.flushes, 1);
         AtomicCounters::add(&self.shared.counters.rows_flushed, rows);
-        Ok(rows)
+        Ok((rows, commit))
     }
 
     /// Writes the rows above the durable revision, up to `upto`. They stay in memory until they are durable, so the

@@ -79,7 +79,7 @@ pub struct PeerMetrics {
     pub connections: Gauge,
     /// Connections to it that were lost.
     pub disconnections: Counter,
-    /// The time between a heartbeat and its answer, in nanoseconds.
+    /// The time between a heartbeat and its answer, in nanoseconds: the shortest of every ten.
     pub round_trips: Histogram,
     /// Snapshots sent to it.
     pub sent_snapshots: SnapshotMetrics,

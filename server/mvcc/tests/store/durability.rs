@@ -56,6 +56,7 @@ fn a_flush_stops_at_its_bound_and_never_splits_an_entry() {
         2,
         "an entry larger than a transaction gets its own"
     );
+    assert_eq!(flushed.commits.len(), 2, "each commit is timed by itself");
     assert_eq!(harness.flusher.flush(2).expect("flushed").rows, 0);
 }
 

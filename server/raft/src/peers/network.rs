@@ -3,6 +3,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::Stream;
 use futures::StreamExt as _;
@@ -28,6 +29,11 @@ use crate::types::member_info::MemberInfo;
 use crate::types::snapshot::{Snapshot, SnapshotData};
 use crate::types::type_config::{LogId, TypeConfig, Vote};
 
+/// The shortest time between two warnings about late heartbeats to one member. The metric counts all of them.
+const LATE_WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// How many heartbeats give one sample of the round-trip time: a second's worth with the default interval.
+const HEARTBEATS_PER_SAMPLE: u64 = 10;
+
 /// openraft's client for one member.
 pub(crate) struct Peer {
     peers: Peers,
@@ -35,8 +41,12 @@ pub(crate) struct Peer {
     connections: Arc<PeerConnections>,
     /// Whether appends are sent without waiting for earlier answers. Off for heartbeats, which must not wait behind entries.
     pipelined: bool,
-    /// When the last heartbeat was sent.
-    last_heartbeat: Option<Instant>,
+    /// When the last heartbeat was answered; `None` if it was not.
+    heartbeat_answered: Option<Instant>,
+    last_late_warning: Option<Instant>,
+    answered_heartbeats: u64,
+    /// The shortest round trip since the last sample.
+    shortest_round_trip: Duration,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Peers {
@@ -55,7 +65,10 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
             peers: self.clone(),
             target,
             pipelined: false,
-            last_heartbeat: None,
+            heartbeat_answered: None,
+            last_late_warning: None,
+            answered_heartbeats: 0,
+            shortest_round_trip: Duration::MAX,
         }
     }
 }
@@ -97,13 +110,19 @@ impl Peer {
             .map_err(|error| invalid_answer(&error))
     }
 
-    /// Logs etcd's warning if this leader sends a heartbeat too late.
+    /// Logs etcd's warning if this leader sends a heartbeat too late. openraft sends none while it waits for an answer, so
+    /// only the time since the answer counts: a silent member or link says nothing about this leader.
     fn check_heartbeat_delay(&mut self, now: Instant) {
         let shared = &self.peers.shared;
         let interval = shared.timing.heartbeat;
-        let since = self.last_heartbeat.replace(now).map(|last| now - last);
-        if let Some(exceeded) = since.and_then(|since| since.checked_sub(2 * interval)) {
-            shared.member_state.metrics.late_heartbeats.add(1);
+        let since = self.heartbeat_answered.take().map(|last| now - last);
+        let Some(exceeded) = since.and_then(|since| since.checked_sub(2 * interval)) else {
+            return;
+        };
+        shared.member_state.metrics.late_heartbeats.add(1);
+        let warned = self.last_late_warning;
+        if warned.is_none_or(|last| now - last >= LATE_WARNING_INTERVAL) {
+            self.last_late_warning = Some(now);
             tracing::warn!(
                 to = format!("{:x}", self.target),
                 "heartbeat-interval" = ?interval,
@@ -112,6 +131,21 @@ impl Peer {
                 "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk"
             );
         }
+    }
+
+    /// Samples the shortest of several round trips. Under load most heartbeats wait for a core thread, and etcd's alert on
+    /// this metric is about the network.
+    fn note_round_trip(&mut self, took: Duration) {
+        self.shortest_round_trip = self.shortest_round_trip.min(took);
+        if self
+            .answered_heartbeats
+            .is_multiple_of(HEARTBEATS_PER_SAMPLE)
+        {
+            let shortest = std::mem::replace(&mut self.shortest_round_trip, Duration::MAX);
+            let metrics = self.peers.shared.member_state.metrics.peer(self.target);
+            metrics.round_trips.observe_duration(shortest);
+        }
+        self.answered_heartbeats += 1;
     }
 
     async fn request_vote(
@@ -146,8 +180,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 _ => None,
             })
             .await?;
-        let metrics = self.peers.shared.member_state.metrics.peer(self.target);
-        metrics.round_trips.observe_duration(began.elapsed());
+        self.heartbeat_answered = Some(Instant::now());
+        self.note_round_trip(began.elapsed());
         Ok(AppendEntriesResponse::from(result))
     }
 

@@ -14,7 +14,7 @@ static COMPACTIONS: [u64; 14] = doubling(100_000_000);
 /// The metrics of the flusher. Durations are in nanoseconds.
 #[derive(Debug)]
 pub struct Metrics {
-    /// Flushes of the store.
+    /// The commits of the store's transactions. Their size is limited, unlike that of a flush, so they measure the disk.
     pub commits: Histogram,
     /// Defragmentations.
     pub defragmentations: Histogram,

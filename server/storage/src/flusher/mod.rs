@@ -300,15 +300,15 @@ impl Task {
             self.space.refresh(&self.flusher);
             return Ok(());
         }
-        let began = Instant::now();
         let mut flushed = self.flusher.flush(bound);
         while matches!(flushed, Err(FlushError::Full)) && self.space.on_disk_full(&mut self.flusher)
         {
             flushed = self.flusher.flush(bound);
         }
         let flushed = io_result(flushed)?;
-        let commits = &self.metrics.commits;
-        commits.observe_duration(began.elapsed());
+        for took in &flushed.commits {
+            self.metrics.commits.observe_duration(*took);
+        }
         if !self.wal.lacks_space() {
             self.space.on_success(&self.flusher);
         }
