@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use keystead_raft::{self as raft, Identity, PeerTls, Roster};
+use keystead_raft::{Identity, NoRoster, PeerTls, Roster, ask_for_members};
 use tokio::sync::watch;
 
 use crate::config::Config;
@@ -39,35 +39,34 @@ pub fn identify(
                 initial_members: Vec::new(),
             })),
         None if config.joins => join(config, interrupted, |others, agrees| {
-            ask_members(others, tls, JOIN_TIMEOUT, agrees)
+            ask_for_members(others, tls, JOIN_TIMEOUT, agrees).map_err(cannot_join)
         }),
         None => {
             let bootstrap = plan(config, interrupted)?;
             let others = others(&bootstrap);
-            if let Some(roster) = (!others.is_empty())
-                .then(|| {
-                    let has_run = |roster: &Roster| check_is_new(&bootstrap, roster).is_err();
-                    ask_members(&others, tls, BOOTSTRAP_TIMEOUT, has_run)
-                })
-                .flatten()
-            {
-                check_is_new(&bootstrap, &roster)?;
+            if others.is_empty() {
+                return Ok(bootstrap);
+            }
+            let has_run = |roster: &Roster| check_is_new(&bootstrap, roster).is_err();
+            match ask_for_members(&others, tls, BOOTSTRAP_TIMEOUT, has_run) {
+                Ok(roster) => check_is_new(&bootstrap, &roster)?,
+                Err(NoRoster::Etcd(url)) => return Err(BootstrapError::Etcd(url)),
+                Err(NoRoster::Unanswered(_)) => {}
             }
             Ok(bootstrap)
         }
     }
 }
 
-/// Asks the members at these peer URLs for their member list. Prefers a list for which
-/// `is_preferred` returns true. Returns None if no member answers.
-fn ask_members(
-    peer_urls: &[String],
-    tls: Option<&PeerTls>,
-    timeout: Duration,
-    is_preferred: impl Fn(&Roster) -> bool,
-) -> Option<Roster> {
-    raft::ask_for_members(peer_urls, tls, timeout, is_preferred)
-        .inspect_err(|error| tracing::warn!(%error, "could not ask the other members"))
-        .ok()
-        .flatten()
+/// Returns the error of a member that got no member list, and logs what failed at each peer URL.
+fn cannot_join(why: NoRoster) -> BootstrapError {
+    match why {
+        NoRoster::Etcd(url) => BootstrapError::Etcd(url),
+        NoRoster::Unanswered(errors) => {
+            for error in errors {
+                tracing::warn!(error, "failed to get cluster response");
+            }
+            BootstrapError::NoAnswer
+        }
+    }
 }

@@ -20,6 +20,13 @@ pub enum BootstrapError {
          of the cluster run at one of the addresses in --initial-cluster?"
     )]
     NoAnswer,
+    /// The other members are etcd's. The text is the peer URL of one.
+    #[error(
+        "the member at {0} is etcd, and Keystead and etcd cannot be members of one cluster. To move the cluster, save a \
+         snapshot with `keystead snapshot save`, stop etcd, and run `keystead snapshot restore` for each member. If this \
+         member was added to etcd, undo that with `etcdctl member remove`"
+    )]
+    Etcd(String),
     /// The running cluster has another number of members than `--initial-cluster`.
     #[error(
         "error validating peerURLs: member count is unequal: --initial-cluster has {listed}, and the cluster {existing}; add the \
@@ -197,7 +204,7 @@ pub(crate) fn check_is_new(bootstrap: &Bootstrap, roster: &Roster) -> Result<(),
 pub(crate) fn join(
     config: &Config,
     interrupted: &watch::Receiver<bool>,
-    ask: impl FnOnce(&[String], &dyn Fn(&Roster) -> bool) -> Option<Roster>,
+    ask: impl FnOnce(&[String], &dyn Fn(&Roster) -> bool) -> Result<Roster, BootstrapError>,
 ) -> Result<Bootstrap, BootstrapError> {
     let named = initial_cluster(config, interrupted)?;
     let others = named.iter().filter(|(name, _)| **name != config.name);
@@ -214,8 +221,7 @@ pub(crate) fn join(
         Ok(bootstrap)
     };
     let agrees = |roster: &Roster| bootstrap_from(roster).is_ok();
-    let roster = ask(&others, &agrees).ok_or(BootstrapError::NoAnswer)?;
-    bootstrap_from(&roster)
+    bootstrap_from(&ask(&others, &agrees)?)
 }
 
 /// Finds this member's ids in the cluster's member list, which must match `--initial-cluster`.
@@ -379,7 +385,8 @@ mod tests {
             join(&config, &uninterrupted(), |others, agrees| {
                 assert_eq!(others, [theirs]);
                 let matching = answers.iter().find(|roster| agrees(roster));
-                matching.or(answers.first()).copied().cloned()
+                let answer = matching.or(answers.first()).copied().cloned();
+                answer.ok_or(BootstrapError::NoAnswer)
             })
         };
         let both = roster(&[(7, theirs, "http://one:2379"), (9, ours, "")]);

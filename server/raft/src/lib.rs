@@ -58,7 +58,7 @@ pub use consensus::Consensus;
 pub use keystead_state::{Format, NewerFormat};
 pub use keystead_storage::data_dir::Identity;
 pub use membership::MemberChange;
-pub use peers::{Roster, ask_for_members};
+pub use peers::{NoRoster, Roster, ask_for_members};
 pub use proposing::urgency::Urgency;
 pub use serving::PeerListener;
 pub use starting::open::StartError;

@@ -22,7 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::connect::connect;
 use super::frame;
-use super::handshake::HandshakeError;
+use super::handshake::{HandshakeError, OTHER_CLUSTER};
 use super::socket::{OpenConnection, Socket};
 use super::translate;
 use super::{Purpose, Shared};
@@ -251,10 +251,12 @@ impl ConnectionTask {
             }
             match connect(&self.shared, self.target, self.purpose.wire()).await {
                 Ok(connection) => {
+                    // Start scripts wait for etcd's text to learn that the member still belongs to its cluster.
                     tracing::info!(
-                        peer = format!("{:016x}", self.target),
+                        "local-member-id" = format!("{:x}", self.shared.me.member_id),
+                        "remote-peer-id" = format!("{:x}", self.target),
                         purpose = self.purpose.name(),
-                        "connected to a peer"
+                        "established TCP streaming connection with remote peer"
                     );
                     (self.backoff, self.last_warning) = (None, None);
                     let metrics = self.metrics.clone();
@@ -295,10 +297,16 @@ impl ConnectionTask {
 
     fn warn_once(&mut self, what: &str) {
         if self.last_warning.as_deref() != Some(what) {
+            // Start scripts search for this error as a whole field.
+            let (error, detail) = match what.split_once(": ") {
+                Some((OTHER_CLUSTER, detail)) => (OTHER_CLUSTER, Some(detail)),
+                _ => (what, None),
+            };
             tracing::warn!(
                 peer = format!("{:016x}", self.target),
                 purpose = self.purpose.name(),
-                error = what,
+                error,
+                detail,
                 "no connection to a peer"
             );
             self.last_warning = Some(what.to_owned());

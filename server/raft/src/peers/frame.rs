@@ -74,6 +74,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.metrics = Some(metrics);
     }
 
+    /// The bytes that were received and are not part of a returned message.
+    pub(crate) fn unread(&self) -> &[u8] {
+        &self.buffer
+    }
+
     /// Returns the next message, or `None` if the peer closed the connection between two messages. Cancel-safe: dropping the
     /// future loses no data.
     pub(crate) async fn next<M: Message + Default>(&mut self) -> io::Result<Option<M>> {

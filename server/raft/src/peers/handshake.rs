@@ -14,6 +14,9 @@ use super::frame::{self, FrameReader};
 
 /// The only version of the protocol between members.
 const VERSION: u32 = 1;
+/// How the refusals of a caller from another cluster, and of one that expects another member, begin.
+pub(crate) const OTHER_CLUSTER: &str = "cluster ID mismatch";
+pub(crate) const OTHER_MEMBER: &str = "member ID mismatch";
 
 /// Why a connection cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -83,14 +86,14 @@ pub(crate) fn refusal(hello: &Hello, me: Identity) -> Option<String> {
     }
     if hello.cluster_id != me.cluster_id {
         return Some(format!(
-            "cluster ID mismatch: this member is in cluster {:016x}, the caller expected {:016x}; do the two have \
+            "{OTHER_CLUSTER}: this member is in cluster {:016x}, the caller expected {:016x}; do the two have \
              different --initial-cluster or --initial-cluster-token?",
             me.cluster_id, hello.cluster_id
         ));
     }
     if hello.to != me.member_id {
         return Some(format!(
-            "member ID mismatch: this is member {:016x}, the caller expected {:016x}; are the addresses of two members \
+            "{OTHER_MEMBER}: this is member {:016x}, the caller expected {:016x}; are the addresses of two members \
              swapped?",
             me.member_id, hello.to
         ));

@@ -1,5 +1,8 @@
 //! Asks the members of a cluster for the member list. A new member does this before it joins, so it has no id yet.
+//! It also finds out if the members are etcd's, which speak HTTP with each other.
 
+use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::Member;
@@ -7,6 +10,7 @@ use keystead_proto::peer::Line;
 use keystead_state::Format;
 use keystead_storage::data_dir::Identity;
 use prost::Message as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -16,6 +20,24 @@ use super::frame::{self, FrameReader};
 use super::handshake::{HandshakeError, handshake};
 use crate::config::PeerTls;
 use crate::task::boxed;
+
+/// etcd does not answer a handshake, so a peer that fails or is silent for this long also gets a request of etcd's.
+const ETCD_PROBE_DELAY: Duration = Duration::from_millis(250);
+/// Only peer ports serve this path.
+const ETCD_PROBE: &[u8] = b"GET /members HTTP/1.0\r\n\r\n";
+/// A header of the requests and answers between etcd's members.
+const ETCD_HEADER: &str = "\r\nx-etcd-cluster-id:";
+/// More than the headers of etcd's answer.
+const ETCD_ANSWER_BYTES: u64 = 4096;
+
+/// Why no peer sent a member list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NoRoster {
+    /// An etcd member listens at this peer URL.
+    Etcd(String),
+    /// The peer URLs that failed, each with its error. The others were silent.
+    Unanswered(Vec<String>),
+}
 
 /// The member list of a cluster, as one member knows it.
 #[derive(Debug, Clone, PartialEq)]
@@ -29,39 +51,38 @@ pub struct Roster {
 }
 
 /// Asks all `peer_urls` at once and returns the first answer that `fits`. If none fits within `patience`, returns the first
-/// answer that names a member, or `None` if there was none: a member that is behind may know fewer members than others.
-/// Blocks for at most `patience`.
+/// answer that names a member: a member that is behind may know fewer members than others. Blocks for at most `patience`.
 ///
 /// # Errors
-/// The system could not create the resources of a runtime, such as file descriptors.
+/// There was no such answer: see [`NoRoster`].
 pub fn ask_for_members(
     peer_urls: &[String],
     tls: Option<&PeerTls>,
     patience: Duration,
     fits: impl Fn(&Roster) -> bool,
-) -> std::io::Result<Option<Roster>> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
+) -> Result<Roster, NoRoster> {
+    let runtime = Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| NoRoster::Unanswered(vec![error.to_string()]))?;
     let urls = peer_urls.to_vec();
-    let mut found = None;
+    let (mut found, mut etcd, mut failures) = (None, None, Vec::new());
     let fitting = async {
         let mut asked = JoinSet::new();
         for url in urls {
             let tls = tls.cloned();
-            asked.spawn(boxed(async move {
-                let answer = ask(&url, tls.as_ref()).await;
-                answer.inspect_err(
-                    |error| tracing::debug!(url, %error, "a peer did not send the member list"),
-                )
-            }));
+            asked.spawn(boxed(async move { ask_or_probe(&url, tls.as_ref()).await }));
         }
         while let Some(answer) = asked.join_next().await {
-            let Ok(Ok(roster)) = answer else { continue };
-            let fits = fits(&roster);
-            if fits || (found.is_none() && !roster.members.is_empty()) {
-                found = Some(roster);
-            }
-            if fits {
-                return;
+            match answer {
+                Ok(Ok(roster)) if fits(&roster) => {
+                    found = Some(roster);
+                    return;
+                }
+                Ok(Ok(roster)) if found.is_none() && !roster.members.is_empty() => {
+                    found = Some(roster);
+                }
+                Ok(Err(NoRoster::Etcd(url))) => etcd = Some(url),
+                Ok(Err(NoRoster::Unanswered(errors))) => failures.extend(errors),
+                Ok(Ok(_)) | Err(_) => {}
             }
         }
     };
@@ -71,7 +92,41 @@ pub fn ask_for_members(
         .ok();
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();
-    Ok(found)
+    found.ok_or_else(|| etcd.map_or(NoRoster::Unanswered(failures), NoRoster::Etcd))
+}
+
+async fn ask_or_probe(url: &str, tls: Option<&PeerTls>) -> Result<Roster, NoRoster> {
+    let etcd = || Err(NoRoster::Etcd(url.to_owned()));
+    let mut asking = pin!(ask(url, tls));
+    let answer = match timeout(ETCD_PROBE_DELAY, &mut asking).await {
+        Ok(Err(_)) if matches!(is_etcd(url, tls).await, Ok(true)) => return etcd(),
+        Ok(answer) => answer,
+        Err(_) => tokio::select! {
+            answer = asking => answer,
+            Ok(true) = is_etcd(url, tls) => return etcd(),
+        },
+    };
+    answer.map_err(|error| NoRoster::Unanswered(vec![format!("{url}: {error}")]))
+}
+
+async fn is_etcd(url: &str, tls: Option<&PeerTls>) -> io::Result<bool> {
+    let mut socket = connect(url, tls).await?;
+    socket.write_all(ETCD_PROBE).await?;
+    socket.flush().await?;
+    // etcd does not always close the connection after its answer.
+    let (mut limited, mut answer) = (socket.take(ETCD_ANSWER_BYTES), Vec::new());
+    while limited.read_buf(&mut answer).await? > 0 {
+        if is_from_etcd(&answer) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether these bytes are the start of a request or an answer of an etcd member.
+pub(crate) fn is_from_etcd(bytes: &[u8]) -> bool {
+    let is_header = |part: &[u8]| part.eq_ignore_ascii_case(ETCD_HEADER.as_bytes());
+    bytes.windows(ETCD_HEADER.len()).any(is_header)
 }
 
 async fn ask(url: &str, tls: Option<&PeerTls>) -> Result<Roster, HandshakeError> {
@@ -89,6 +144,6 @@ async fn ask(url: &str, tls: Option<&PeerTls>) -> Result<Roster, HandshakeError>
         format: Format::numbered(roster.format),
         members: members
             .collect::<Result<_, _>>()
-            .map_err(std::io::Error::other)?,
+            .map_err(io::Error::other)?,
     })
 }

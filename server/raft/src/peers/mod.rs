@@ -43,7 +43,8 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 pub(crate) use connection::ConnectionError;
-pub use member_list::{Roster, ask_for_members};
+pub(crate) use member_list::is_from_etcd;
+pub use member_list::{NoRoster, Roster, ask_for_members};
 pub(crate) use pings::send as send_pings;
 
 use crate::callbacks::Observer;

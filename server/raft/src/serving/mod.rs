@@ -9,7 +9,7 @@ mod log;
 mod snapshot;
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use keystead_proto::peer::{Hello, Line, Roster, Welcome};
@@ -26,9 +26,9 @@ use tokio::time::timeout;
 use crate::log_storage::LogReader;
 use crate::metrics::InProgress;
 use crate::peers::frame::FrameReader;
-use crate::peers::handshake::{refusal, send, welcome};
+use crate::peers::handshake::{OTHER_MEMBER, refusal, send, welcome};
 use crate::peers::socket::{OpenConnection, Socket};
-use crate::peers::{Peers, Shared, connect};
+use crate::peers::{Peers, Shared, connect, is_from_etcd};
 use crate::proposing::queue::ProposalQueue;
 use crate::raft_handle::Raft;
 use crate::reading::reads::Reads;
@@ -72,6 +72,8 @@ struct PeerServer {
     /// The number of snapshots that were started. When it grows, the transfer in progress stops in favour of the new one.
     snapshots_started: watch::Sender<u64>,
     connection_limit: Arc<ConnectionLimit>,
+    /// etcd dials many times a second, so it is reported only once.
+    etcd_warning: Once,
 }
 
 /// Serves all connections. Runs until it is dropped.
@@ -84,6 +86,7 @@ pub(crate) async fn all(peers: Peers, context: ServerContext, listeners: Vec<Pee
         partial_snapshot: tokio::sync::Mutex::default(),
         snapshots_started: watch::Sender::default(),
         connection_limit: Arc::default(),
+        etcd_warning: Once::new(),
     });
     let mut ports = JoinSet::new();
     for listener in listeners {
@@ -159,8 +162,16 @@ async fn connection(
         mut writer,
     }: OpenConnection,
 ) -> io::Result<()> {
-    let hello = timeout(HANDSHAKE_TIMEOUT, frames.next::<Hello>()).await??;
-    let Some(hello) = hello else { return Ok(()) };
+    let hello = timeout(HANDSHAKE_TIMEOUT, frames.next::<Hello>()).await?;
+    if hello.is_err() && is_from_etcd(frames.unread()) {
+        server.etcd_warning.call_once(|| {
+            tracing::warn!(
+                "an etcd member connects to the peer port, but Keystead and etcd cannot be members of one cluster: move \
+                 all members at once, with `keystead snapshot save` and `keystead snapshot restore`"
+            );
+        });
+    }
+    let Some(hello) = hello? else { return Ok(()) };
     let welcome = server.welcome(&hello);
     send(&mut writer, &welcome).await?;
     if hello.line() == Line::Inquiry || welcome.removed || !welcome.refusal.is_empty() {
@@ -219,11 +230,12 @@ impl PeerServer {
         };
         if !answer.refusal.is_empty() {
             let peer = format!("{:016x}", hello.from);
-            tracing::warn!(
-                peer,
-                refusal = answer.refusal,
-                "refused a connection from a peer"
-            );
+            // Start scripts search for etcd's text to learn that the member was replaced.
+            let what = match answer.refusal.starts_with(OTHER_MEMBER) {
+                true => "ignored streaming request; ID mismatch",
+                false => "refused a connection from a peer",
+            };
+            tracing::warn!(peer, refusal = answer.refusal, "{what}");
         }
         answer
     }
