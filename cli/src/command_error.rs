@@ -6,6 +6,8 @@ use std::process::ExitCode;
 use anstyle::{AnsiColor, Style};
 use keystead_client::{Error, Kind, Outcome};
 
+use crate::terminal::escape;
+
 const RED: Style = AnsiColor::Red.on_default().bold();
 const BOLD: Style = Style::new().bold();
 
@@ -106,8 +108,9 @@ impl CommandError {
     /// Prints the message as etcdctl does, followed by advice.
     pub fn report(self, endpoints: &[String]) -> ExitCode {
         if !self.message.is_empty() {
+            let message = escape(self.message.as_bytes());
             // The error output may be the one that failed.
-            let _ = writeln!(anstream::stderr(), "{RED}Error:{RED:#} {}", self.message);
+            let _ = writeln!(anstream::stderr(), "{RED}Error:{RED:#} {message}");
         }
         for line in self.advice(endpoints) {
             anstream::eprintln!("  {BOLD}->{BOLD:#} {line}");

@@ -4,19 +4,23 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::command_error::{CommandError, Exit, Result};
+use crate::command_error::Result;
 use crate::commands::alarm::Alarm;
 use crate::commands::auth::Auth;
+use crate::commands::block_on;
 use crate::commands::check::Check;
 use crate::commands::compaction::Compaction;
 use crate::commands::completion::Completion;
 use crate::commands::defrag::Defrag;
 use crate::commands::del::Del;
+use crate::commands::downgrade::Downgrade;
 use crate::commands::elect::Elect;
 use crate::commands::endpoint::Endpoint;
 use crate::commands::get::Get;
+use crate::commands::hashkv::Hashkv;
 use crate::commands::lease::Lease;
 use crate::commands::lock::Lock;
 use crate::commands::make_mirror::MakeMirror;
@@ -31,7 +35,7 @@ use crate::commands::user::User;
 use crate::commands::watch::Watch;
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
-use crate::output::print;
+use crate::output::{Printer, print};
 use crate::pflag::with_pflag_rules;
 use crate::{help, serve, version};
 
@@ -72,6 +76,9 @@ enum Command {
     Snapshot(Snapshot),
     MakeMirror(MakeMirror),
     Defrag(Defrag),
+    Hashkv(Hashkv),
+    #[command(subcommand)]
+    Downgrade(Downgrade),
     #[command(subcommand)]
     Alarm(Alarm),
     #[command(subcommand)]
@@ -103,12 +110,13 @@ pub fn definition(program: &'static str) -> clap::Command {
 }
 
 /// Parses the arguments, which start with the program's name, and runs the command.
-pub fn run(program: &'static str, args: Vec<OsString>) -> ExitCode {
+pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
     let read = definition(program)
         .try_get_matches_from(&args)
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
     let CommandLine { globals, command } = match read {
         Ok(read) => read,
+        Err(error) if expand_help(&mut args, &error) => return run(program, args),
         Err(error) => return help::refuse(definition(program), &args, error),
     };
     match command {
@@ -122,48 +130,62 @@ pub fn run(program: &'static str, args: Vec<OsString>) -> ExitCode {
     } else {
         Vec::new()
     };
-    match run_command(globals, command) {
+    match block_on(run_command(program, globals, command)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(&endpoints),
     }
 }
 
-fn run_command(globals: GlobalOptions, command: Command) -> Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
-    runtime.block_on(async {
-        let command = match command {
-            Command::Snapshot(snapshot) => return snapshot.run(globals).await,
-            command => command,
-        };
-        let context = Context::new(globals).await?;
-        match command {
-            Command::Get(get) => get.run(context).await,
-            Command::Put(put) => put.run(context).await,
-            Command::Del(del) => del.run(context).await,
-            Command::Txn(txn) => txn.run(context).await,
-            Command::Watch(watch) => watch.run(context).await,
-            Command::Compaction(compaction) => compaction.run(context).await,
-            Command::Lease(lease) => lease.run(context).await,
-            Command::Lock(lock) => lock.run(context).await,
-            Command::Once(once) => once.run(context).await,
-            Command::Elect(elect) => elect.run(context).await,
-            Command::Member(member) => member.run(context).await,
-            Command::Endpoint(endpoint) => endpoint.run(context).await,
-            Command::MoveLeader(move_leader) => move_leader.run(context).await,
-            Command::MakeMirror(make_mirror) => make_mirror.run(context).await,
-            Command::Defrag(defrag) => defrag.run(context).await,
-            Command::Alarm(alarm) => alarm.run(context).await,
-            Command::Auth(auth) => auth.run(context).await,
-            Command::User(user) => user.run(context).await,
-            Command::Role(role) => role.run(context).await,
-            Command::Check(check) => check.run(context).await,
-            // These have already run.
-            Command::Snapshot(_) | Command::Version | Command::Completion(_) => Ok(()),
+/// Keeps `h` the abbreviation of `help`, although `hashkv` begins with it too. Returns true if it replaced that word.
+fn expand_help(args: &mut [OsString], error: &clap::Error) -> bool {
+    let unknown = error.get(ContextKind::InvalidSubcommand);
+    let is_ambiguous = matches!(unknown, Some(ContextValue::String(word)) if word == "h");
+    let word = args.iter_mut().find(|arg| *arg == "h");
+    let word = word.filter(|_| is_ambiguous);
+    word.map(|word| *word = "help".into()).is_some()
+}
+
+async fn run_command(program: &str, globals: GlobalOptions, command: Command) -> Result<()> {
+    // These may work without a server.
+    let command = match command {
+        Command::Snapshot(snapshot) => return snapshot.run(program, globals).await,
+        Command::Defrag(defrag) => return defrag.run(globals).await,
+        Command::Hashkv(hashkv) => {
+            return hashkv
+                .run(Printer::new(&globals.write_out, globals.hex)?)
+                .await;
         }
-    })
+        command => command,
+    };
+    let context = Context::new(globals).await?;
+    match command {
+        Command::Get(get) => get.run(context).await,
+        Command::Put(put) => put.run(context).await,
+        Command::Del(del) => del.run(context).await,
+        Command::Txn(txn) => txn.run(context).await,
+        Command::Watch(watch) => watch.run(context).await,
+        Command::Compaction(compaction) => compaction.run(context).await,
+        Command::Lease(lease) => lease.run(context).await,
+        Command::Lock(lock) => lock.run(context).await,
+        Command::Once(once) => once.run(context).await,
+        Command::Elect(elect) => elect.run(context).await,
+        Command::Member(member) => member.run(context).await,
+        Command::Endpoint(endpoint) => endpoint.run(context).await,
+        Command::MoveLeader(move_leader) => move_leader.run(context).await,
+        Command::MakeMirror(make_mirror) => make_mirror.run(context).await,
+        Command::Downgrade(downgrade) => downgrade.run(context).await,
+        Command::Alarm(alarm) => alarm.run(context).await,
+        Command::Auth(auth) => auth.run(context).await,
+        Command::User(user) => user.run(context).await,
+        Command::Role(role) => role.run(context).await,
+        Command::Check(check) => check.run(context).await,
+        // These have already run.
+        Command::Snapshot(_)
+        | Command::Defrag(_)
+        | Command::Hashkv(_)
+        | Command::Version
+        | Command::Completion(_) => Ok(()),
+    }
 }
 
 #[cfg(test)]

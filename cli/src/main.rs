@@ -1,6 +1,6 @@
 //! The binary `keystead`. `keystead serve` runs a member, and all other commands are those of
 //! etcdctl. Called as `etcd`, the program is `keystead serve`; called as `etcdctl`, it prints what
-//! etcdctl prints.
+//! etcdctl prints; called as `etcdutl`, it has the commands of that tool.
 
 mod child;
 mod command_error;
@@ -8,6 +8,7 @@ mod command_line;
 mod commands;
 mod context;
 mod duration;
+mod etcdutl;
 mod global_options;
 mod go_format;
 mod help;
@@ -16,35 +17,54 @@ mod pflag;
 mod program_output;
 mod progress_bar;
 mod serve;
+mod terminal;
 mod version;
 
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+use command_error::{CommandError, Exit};
+
+/// The names of etcd's programs, which this one can stand in for.
+const ETCD_PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+/// The commands of `etcd` that run a proxy instead of a member.
+const PROXIES: [&str; 2] = ["grpc-proxy", "gateway"];
+
 fn main() -> ExitCode {
-    let args: Vec<OsString> = std::env::args_os().collect();
-    let called = args.first().map(Path::new).and_then(Path::file_name);
+    run(std::env::args_os().collect())
+}
+
+fn run(mut args: Vec<OsString>) -> ExitCode {
+    let program = args.first().and_then(etcd_program).unwrap_or("keystead");
     let rest = |from: usize| {
         let args = args.iter().skip(from);
         args.map(|arg| arg.to_string_lossy().into_owned())
     };
-    if called.is_some_and(|name| name == "etcd") {
-        return serve::main("etcd", rest(1));
-    }
-    if args.get(1).is_some_and(|arg| arg == "serve") {
-        return serve::main("keystead serve", rest(2));
-    }
-    let program = match called {
-        Some(name) if name == "etcdctl" => "etcdctl",
-        _ => "keystead",
-    };
-    if args
-        .get(1)
-        .is_some_and(|arg| arg == "--version" || arg == "-version")
-    {
+    match (program, rest(1).next().unwrap_or_default().as_str()) {
+        ("etcdutl", _) => etcdutl::run(&args),
+        (_, proxy) if PROXIES.contains(&proxy) => refuse_proxy(proxy),
+        ("etcd", _) => serve::main("etcd", rest(1)),
+        // The container image puts `keystead serve` before its arguments, and those for etcd's image begin with a program.
+        (_, "serve") if args.get(2).and_then(etcd_program).is_some() => run(args.split_off(2)),
+        (_, "serve") => serve::main("keystead serve", rest(2)),
         // Scripts ask etcd for its version like this.
-        return output::print(version::text(None).as_bytes());
+        (_, "--version" | "-version") => output::print(version::text(None).as_bytes()),
+        _ => command_line::run(program, args),
     }
-    command_line::run(program, args)
+}
+
+/// The program of etcd that a path names.
+fn etcd_program(path: &OsString) -> Option<&'static str> {
+    let name = Path::new(path).file_name()?;
+    let is_flag = path.as_encoded_bytes().starts_with(b"-");
+    ETCD_PROGRAMS.into_iter().find(|it| name == *it && !is_flag)
+}
+
+fn refuse_proxy(proxy: &str) -> ExitCode {
+    let message = format!(
+        "Keystead has no {proxy}. etcd's own works in front of Keystead: run `etcd {proxy} start` with the binary of an etcd \
+         release, and give it Keystead's client URLs as --endpoints"
+    );
+    CommandError::new(Exit::Error, message).report(&[])
 }

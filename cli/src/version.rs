@@ -17,12 +17,12 @@ pub fn text(reported: Option<&str>) -> String {
     )
 }
 
-/// The output of `version`: two lines when called as `etcdctl`, otherwise the same as `--version`.
+/// The output of `version`: two lines when called as `etcdctl` or `etcdutl`, otherwise the same as `--version`.
 pub fn of(program: &str) -> String {
-    if program != "etcdctl" {
+    if program == "keystead" {
         return text(None);
     }
     let parts: Vec<&str> = REPORTED_VERSION.split('.').take(2).collect();
     let api = parts.join(".");
-    format!("etcdctl version: {REPORTED_VERSION}\nAPI version: {api}\n")
+    format!("{program} version: {REPORTED_VERSION}\nAPI version: {api}\n")
 }

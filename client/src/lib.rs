@@ -296,6 +296,7 @@ pub use lock::guard::Guard;
 pub use lock::list::{LockClient, LockQueue};
 pub use lock::{Lock, LockGuard};
 pub use maintenance::alarms::{Alarm, AlarmKind, Alarms};
+pub use maintenance::downgrade::{ClusterVersion, DowngradeStep};
 pub use maintenance::hash::Hash;
 pub use maintenance::snapshot::{SavedSnapshot, Snapshot, SnapshotProgress};
 pub use maintenance::status::{Downgrade, Status};

@@ -30,6 +30,7 @@ mod member_attributes;
 mod member_changes;
 pub mod metrics;
 pub mod net;
+pub mod offline;
 mod open_files;
 mod proposals;
 mod rpc;

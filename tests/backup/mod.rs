@@ -3,6 +3,7 @@
 mod cluster;
 mod damage;
 mod etcd;
+mod etcdutl;
 mod runbooks;
 
 use std::ffi::OsStr;

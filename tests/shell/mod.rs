@@ -1,10 +1,14 @@
 //! What `keystead` has beyond etcdctl, on Keystead and on etcd. `tests/conformance/etcdctl` compares the rest.
 
 mod coordination;
+mod downgrade;
 mod mistakes;
+mod names;
+mod terminal;
 
 use std::ffi::OsStr;
 use std::process::Output;
+use std::time::Duration;
 
 use keystead_tests::{Kind, Server, keystead};
 use tokio::process::Command;
@@ -33,6 +37,13 @@ fn command<A: AsRef<OsStr>>(server: &Server, arguments: impl IntoIterator<Item =
 /// Runs a command, which is split at spaces. Returns its exit code, its output and its error output.
 async fn run(server: &Server, line: &str) -> (i32, String, String) {
     told(command(server, line.split(' ')).output().await)
+}
+
+/// Runs any program, with a time limit that allows for a busy machine. Returns what [`run`] returns.
+async fn finish(command: &mut Command) -> (i32, String, String) {
+    let output = command.kill_on_drop(true).output();
+    let output = tokio::time::timeout(Duration::from_secs(180), output).await;
+    told(output.expect("the program ends"))
 }
 
 fn told(output: std::io::Result<Output>) -> (i32, String, String) {

@@ -1,15 +1,19 @@
 //! `defrag`: returns free space in the members' data files to the file system, one member at a
-//! time.
+//! time. With `--data-dir` it works on a stopped member, as in etcdutl.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
+use keystead_server::offline;
 use tokio::time::Instant;
 
-use crate::command_error::{CommandError, Result};
+use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::go_format::duration;
+use crate::global_options::GlobalOptions;
+use crate::go_format::{duration, size};
+use crate::terminal::{escape, report};
 
 /// How often the spinner moves.
 const TICK: Duration = Duration::from_millis(100);
@@ -21,16 +25,21 @@ pub struct Defrag {
     /// Defragment all members of the cluster
     #[arg(long)]
     cluster: bool,
+    /// Defragment the data directory of a stopped member instead
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "cluster")]
+    data_dir: Option<PathBuf>,
 }
 
 impl Defrag {
-    pub async fn run(self, context: Context) -> Result<()> {
+    pub async fn run(self, globals: GlobalOptions) -> Result<()> {
+        if let Some(dir) = &self.data_dir {
+            return of_stopped_member(dir);
+        }
+        let context = Context::new(globals).await?;
         let mut failed = false;
         for endpoint in context.each_endpoint(self.cluster).await? {
             let client = context.at(&endpoint)?;
-            let spinner =
-                ProgressBar::new_spinner().with_message(format!("defragmenting {endpoint}"));
-            spinner.enable_steady_tick(TICK);
+            let spinner = spinner(&endpoint);
             let began = Instant::now();
             let done = client.defragment().await;
             let took = duration(began.elapsed());
@@ -44,9 +53,9 @@ impl Defrag {
                 Err(error) => {
                     failed = true;
                     let why = error.message;
-                    anstream::eprintln!(
+                    report(&format!(
                         "Failed to defragment etcd member[{endpoint}]. took {took}. ({why})"
-                    );
+                    ));
                 }
             }
         }
@@ -56,4 +65,26 @@ impl Defrag {
             Ok(())
         }
     }
+}
+
+/// Defragments a data directory. As in etcdutl, the standard output stays empty.
+pub fn of_stopped_member(dir: &Path) -> Result<()> {
+    let name = dir.display().to_string();
+    let spinner = spinner(&name);
+    let done = offline::defragment(dir);
+    spinner.finish_and_clear();
+    let done = done.map_err(|error| {
+        let message = format!("Failed to defragment etcd data[{name}] ({error})");
+        CommandError::new(Exit::Error, message)
+    })?;
+    let (before, after) = (size(done.before_bytes), size(done.after_bytes));
+    report(&format!("Defragmented {name} from {before} to {after}"));
+    Ok(())
+}
+
+fn spinner(name: &str) -> ProgressBar {
+    let message = format!("defragmenting {}", escape(name.as_bytes()));
+    let spinner = ProgressBar::new_spinner().with_message(message);
+    spinner.enable_steady_tick(TICK);
+    spinner
 }

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::output::answer::{Answer, Health};
+use crate::terminal::report;
 
 /// Checks each endpoint separately
 #[derive(Args)]
@@ -103,7 +104,9 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result<()> {
             Err(error) => {
                 failed = true;
                 let why = error.message;
-                anstream::eprintln!("Failed to get the status of endpoint {endpoint} ({why})");
+                report(&format!(
+                    "Failed to get the status of endpoint {endpoint} ({why})"
+                ));
             }
         }
     }
@@ -123,7 +126,9 @@ async fn hash(context: &Context, endpoints: Vec<String>, revision: i64) -> Resul
             Ok(hash) => results.push((endpoint, hash)),
             Err(error) => {
                 let why = &error.message;
-                anstream::eprintln!("Failed to get the hash of endpoint {endpoint} ({why})");
+                report(&format!(
+                    "Failed to get the hash of endpoint {endpoint} ({why})"
+                ));
                 failed = Some(error);
             }
         }

@@ -8,9 +8,11 @@ pub mod compaction;
 pub mod completion;
 pub mod defrag;
 pub mod del;
+pub mod downgrade;
 pub mod elect;
 pub mod endpoint;
 pub mod get;
+pub mod hashkv;
 pub mod lease;
 pub mod lock;
 pub mod make_mirror;
@@ -23,3 +25,14 @@ pub mod snapshot;
 pub mod txn;
 pub mod user;
 pub mod watch;
+
+use crate::command_error::{CommandError, Exit, Result};
+
+/// Runs a command on this thread.
+pub fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
+    runtime.block_on(command)
+}

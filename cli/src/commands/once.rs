@@ -18,6 +18,7 @@ use crate::duration;
 use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
 use crate::program_output::ProgramOutput;
+use crate::terminal::report;
 
 /// The shell's exit code for a program that it cannot start.
 const CANNOT_START: u8 = 126;
@@ -89,7 +90,10 @@ impl Once {
         let executed = execute(command, &mut signals).await;
         let ending = executed.unwrap_or_else(Ending::not_started);
         if let Err(error) = run.finish(i32::from(ending.code), ending.output).await {
-            anstream::eprintln!("Warning: the result was not recorded: {}", error.message);
+            report(&format!(
+                "Warning: the result was not recorded: {}",
+                error.message
+            ));
         }
         match ending.code {
             0 => Ok(()),

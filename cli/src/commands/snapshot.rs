@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use keystead_server::Config;
-use keystead_server::snapshot;
+use keystead_server::{Config, offline, snapshot};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
@@ -34,14 +33,17 @@ pub enum Snapshot {
         #[arg(value_name = "FILE", num_args = 0..)]
         args: Vec<String>,
     },
-    /// Shows hash, revision, number of keys, size and version of a snapshot file
-    #[command(after_help = "Example: keystead snapshot status backup.db -w table")]
-    Status {
-        /// Name of the file, or the data directory of an etcd member
-        #[arg(value_name = "FILE", num_args = 0..)]
-        args: Vec<String>,
-    },
+    Status(Status),
     Restore(Restore),
+}
+
+/// Shows hash, revision, number of keys, size and version of a snapshot file
+#[derive(Args)]
+#[command(after_help = "Example: keystead snapshot status backup.db -w table")]
+pub struct Status {
+    /// Name of the file, or the data directory of an etcd member
+    #[arg(value_name = "FILE", num_args = 0..)]
+    args: Vec<String>,
 }
 
 /// Creates the data directory of a member of a new cluster from a snapshot file
@@ -56,7 +58,7 @@ pub struct Restore {
     /// The member's name
     #[arg(long, value_name = "NAME", default_value = "default")]
     name: String,
-    /// The new data directory [default: NAME.keystead]
+    /// The new data directory [default: NAME.keystead, or NAME.etcd if the program has the name of a tool of etcd]
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
     /// The directory in which the member will keep its log. It must be missing or empty
@@ -87,14 +89,15 @@ pub struct Restore {
 
 impl Snapshot {
     /// Only `save` needs the options about servers. The others must not ask for a password.
-    pub async fn run(self, globals: GlobalOptions) -> Result<()> {
+    pub async fn run(self, program: &str, globals: GlobalOptions) -> Result<()> {
         match self {
             Snapshot::Save { args } => save(&args, Context::new(globals).await?).await,
-            Snapshot::Status { args } => {
-                let printer = Printer::new(&globals.write_out, globals.hex)?;
-                status(&args, &printer).await
+            Snapshot::Status(status) => {
+                status
+                    .run(Printer::new(&globals.write_out, globals.hex)?)
+                    .await
             }
-            Snapshot::Restore(restore) => restore.run().await,
+            Snapshot::Restore(restore) => restore.run(program).await,
         }
     }
 }
@@ -138,19 +141,36 @@ async fn save(args: &[String], context: Context) -> Result<()> {
         .line(&format!("Server version {}", saved.version))
 }
 
-async fn status(args: &[String], printer: &Printer) -> Result<()> {
-    let [path] = args else {
-        return Err(CommandError::arguments(
-            "snapshot status requires exactly one argument",
-        ));
+impl Status {
+    pub async fn run(self, printer: Printer) -> Result<()> {
+        let [path] = &self.args[..] else {
+            return Err(CommandError::arguments(
+                "snapshot status requires exactly one argument",
+            ));
+        };
+        let path = snapshot_file(path)?;
+        let status = with_bar(move |progress| snapshot::status(&path, progress)).await?;
+        printer.print(&Answer::FileStatus(&status))
+    }
+}
+
+/// Refuses a Keystead member in the place of a file. Runbooks for etcd pass a member's database.
+fn snapshot_file(name: &str) -> Result<PathBuf> {
+    let path = PathBuf::from(name);
+    let Ok(Some(dir)) = offline::member_at(&path) else {
+        return Ok(path);
     };
-    let path = PathBuf::from(path);
-    let status = with_bar(move |progress| snapshot::status(&path, progress)).await?;
-    printer.print(&Answer::FileStatus(&status))
+    let message = format!(
+        "{} is the data directory of a Keystead member, which holds no snapshot file: start the member, with \
+         --force-new-cluster if its cluster is lost, and run `keystead snapshot save`",
+        dir.display()
+    );
+    Err(CommandError::new(Exit::Error, message))
 }
 
 impl Restore {
-    async fn run(self) -> Result<()> {
+    /// `program` is the name by which this program was called.
+    pub async fn run(self, program: &str) -> Result<()> {
         let [file] = &self.args[..] else {
             return Err(CommandError::arguments(
                 "snapshot restore requires exactly one argument",
@@ -167,16 +187,21 @@ impl Restore {
             );
         }
         let what = snapshot::Restore {
-            file: file.into(),
+            file: snapshot_file(file)?,
             skip_hash_check: self.skip_hash_check,
             bump_revision: self.bump_revision,
         };
-        let config = self.member()?;
+        // The default directory is that of the server which is called in the same way.
+        let (suffix, server) = match program {
+            "keystead" => ("keystead", "keystead serve"),
+            _ => ("etcd", "etcd"),
+        };
+        let config = self.member(suffix)?;
         let (name, dir) = (config.name.clone(), config.data_dir.display().to_string());
         let restored =
             with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?;
         anstream::eprintln!(
-            "Restored {} keys at revision {} to {dir}. Start the member with `keystead serve --name {name} --data-dir {dir}`",
+            "Restored {} keys at revision {} to {dir}. Start the member with `{server} --name {name} --data-dir {dir}`",
             restored.keys,
             restored.revision
         );
@@ -184,12 +209,12 @@ impl Restore {
     }
 
     /// The member as `keystead serve` would start it in a new cluster.
-    fn member(self) -> Result<Config> {
+    fn member(self, suffix: &str) -> Result<Config> {
         let urls = url::list(&self.initial_advertise_peer_urls);
         let urls = urls.map_err(|message| CommandError::new(Exit::Error, message))?;
         let data_dir = self
             .data_dir
-            .unwrap_or_else(|| format!("{}.keystead", self.name).into());
+            .unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
         Ok(Config {
             name: self.name,
             data_dir,

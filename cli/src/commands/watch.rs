@@ -25,6 +25,7 @@ use crate::go_format::{quote, split_words, trim_line};
 use crate::output::Format;
 use crate::output::answer::{Answer, Changes};
 use crate::pflag::with_pflag_rules;
+use crate::terminal::report;
 
 const ARGUMENTS: &str = "bad number of arguments";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
@@ -244,7 +245,7 @@ fn end_without_history(context: &Context, header: Header, cause: ResetCause) -> 
 }
 
 fn print_canceled(error: &Error) {
-    anstream::eprintln!("watch was canceled ({})", error.message);
+    report(&format!("watch was canceled ({})", error.message));
 }
 
 /// Reads a header for the output formats that print one. Anyone who may watch the keys may also

@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use keystead_client::{
-    AddedMember, Alarm, AuthStatus, DeleteResult, Event, Granted, Hash, Header, JobStatus, Leases,
-    LockQueue, Members, PutResult, RangeResult, Role, Roles, Status, TimeToLive, TxnResult, User,
-    Users,
+    AddedMember, Alarm, AuthStatus, ClusterVersion, DeleteResult, Event, Granted, Hash, Header,
+    JobStatus, Leases, LockQueue, Members, PutResult, RangeResult, Role, Roles, Status, TimeToLive,
+    TxnResult, User, Users,
 };
+use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
 
 /// A result, with the arguments that its text repeats.
@@ -113,6 +114,15 @@ pub enum Answer<'a> {
     },
     /// The result of `snapshot status`.
     FileStatus(&'a FileStatus),
+    /// The result of `hashkv`.
+    FileHash(&'a HashKv),
+    /// The result of `downgrade`.
+    Downgrade {
+        /// The name of the subcommand.
+        name: &'static str,
+        /// The response.
+        cluster: &'a ClusterVersion,
+    },
     /// The result of `alarm list` and `alarm disarm`.
     Alarms {
         /// The response header. None if the result combines several calls.

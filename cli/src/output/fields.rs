@@ -141,6 +141,11 @@ pub(super) fn write(
             writeln!(out, "\"Size\" : {}", status.size_bytes)?;
             writeln!(out, "\"Version\" : {}", status.version)?;
         }
+        Answer::FileHash(hash) => {
+            writeln!(out, "\"Hash\" : {}", hash.hash)?;
+            writeln!(out, "\"Hash revision\" : {}", hash.hash_revision)?;
+            writeln!(out, "\"Compact revision\" : {}", hash.compact_revision)?;
+        }
         Answer::Alarms { header: of, alarms } => {
             if let Some(of) = of {
                 header(out, hex, of)?;
@@ -177,6 +182,7 @@ pub(super) fn write(
         | Answer::MemberAdded { .. }
         | Answer::MemberChanged { .. }
         | Answer::LeaderMoved { .. }
+        | Answer::Downgrade { .. }
         | Answer::Locks(_)
         | Answer::Jobs(_) => {
             return Ok(Written::Unsupported);

@@ -91,6 +91,15 @@ pub(super) fn write(
             always("totalSize", status.size_bytes),
             always("version", &status.version),
         ]),
+        Answer::FileHash(hash) => object([
+            always("hash", hash.hash),
+            always("hashRevision", hash.hash_revision),
+            always("compactRevision", hash.compact_revision),
+        ]),
+        Answer::Downgrade { cluster, .. } => object([
+            header_field(&cluster.header),
+            nonzero("version", cluster.version.as_str()),
+        ]),
         Answer::AuthStatus(status) => object([
             header_field(&status.header),
             nonzero("enabled", status.enabled),

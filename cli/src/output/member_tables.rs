@@ -1,6 +1,7 @@
 //! The tables about members and snapshot files. The formats `simple` and `table` both print them.
 
 use keystead_client::{Hash, Members, Status};
+use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
 
 use super::answer::Health;
@@ -135,6 +136,18 @@ pub(super) fn file_status(status: &FileStatus) -> Table {
     ];
     Table {
         columns: &["hash", "revision", "total keys", "total size", "version"],
+        rows: vec![row],
+    }
+}
+
+pub(super) fn file_hash(hash: &HashKv) -> Table {
+    let row = vec![
+        hash.hash.to_string(),
+        hash.hash_revision.to_string(),
+        hash.compact_revision.to_string(),
+    ];
+    Table {
+        columns: &["hash", "hash revision", "compact revision"],
         rows: vec![row],
     }
 }

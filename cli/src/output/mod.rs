@@ -2,7 +2,7 @@
 //! results.
 //!
 //! When the output is a pipe or file, it is identical to etcdctl's. On a terminal, `simple` and
-//! `table` use colours and other tables.
+//! `table` use colours and other tables, and all formats escape control characters.
 
 pub mod answer;
 pub mod coordination;
@@ -13,13 +13,14 @@ mod protobuf;
 mod simple;
 mod table;
 
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use anstream::{AutoStream, ColorChoice};
 use anstyle::Style;
 
 use crate::command_error::{CommandError, Exit, Result};
+use crate::terminal::Output;
 use answer::Answer;
 
 /// The output formats of `--write-out`.
@@ -86,7 +87,7 @@ impl Printer {
     /// # Errors
     /// The format does not support this result, or the output could not be written.
     pub fn print(&self, answer: &Answer) -> Result<()> {
-        let mut out = BufWriter::new(io::stdout().lock());
+        let mut out = Output::new(self.terminal);
         let written = match self.format {
             Format::Simple => simple::write(&mut out, self, answer)?,
             Format::Json => json::write(&mut out, self, answer)?,
@@ -110,7 +111,9 @@ impl Printer {
     /// # Errors
     /// The output could not be written.
     pub fn line(&self, line: &str) -> Result<()> {
-        Ok(writeln!(io::stdout(), "{line}")?)
+        let mut out = Output::new(self.terminal);
+        writeln!(out, "{line}")?;
+        Ok(out.flush()?)
     }
 
     /// Whether this is the simple format on a terminal.

@@ -41,6 +41,11 @@ pub(super) fn write(out: &mut impl Write, answer: &Answer) -> io::Result<Written
             members: added.members.iter().map(member).collect(),
         }
         .encode_to_vec(),
+        Answer::Downgrade { cluster, .. } => pb::DowngradeResponse {
+            header: header(&cluster.header),
+            version: cluster.version.clone(),
+        }
+        .encode_to_vec(),
         _ => return Ok(Written::Unsupported),
     };
     out.write_all(&message)?;

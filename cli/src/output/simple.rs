@@ -1,6 +1,7 @@
 //! The output format `simple`: etcdctl's lines. On a terminal it adds colours and prints results
 //! about members as tables.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 
 use anstyle::{AnsiColor, Style};
@@ -12,16 +13,13 @@ use keystead_client::{
 use super::answer::{Answer, Changes, Health};
 use super::{Printer, Written, coordination, member_tables, table};
 use crate::go_format::{duration, hex, quote};
+use crate::terminal::{Output, escape};
 
 const KEY: Style = AnsiColor::Cyan.on_default();
 const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();
 
-pub(super) fn write(
-    out: &mut impl Write,
-    printer: &Printer,
-    answer: &Answer,
-) -> io::Result<Written> {
+pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io::Result<Written> {
     match answer {
         Answer::Put(put) => {
             status_line(out, printer, GOOD, "OK")?;
@@ -69,6 +67,7 @@ pub(super) fn write(
         | Answer::Statuses(_)
         | Answer::Hashes(_)
         | Answer::FileStatus(_)
+        | Answer::FileHash(_)
         | Answer::Locks(_)
             if printer.is_interactive() =>
         {
@@ -78,6 +77,12 @@ pub(super) fn write(
         Answer::Statuses(statuses) => lines(out, &member_tables::statuses(statuses))?,
         Answer::Hashes(hashes) => lines(out, &member_tables::hashes(hashes))?,
         Answer::FileStatus(status) => lines(out, &member_tables::file_status(status))?,
+        Answer::FileHash(hash) => lines(out, &member_tables::file_hash(hash))?,
+        Answer::Downgrade { name, cluster } => writeln!(
+            out,
+            "Downgrade {name} success, cluster version {}",
+            cluster.version
+        )?,
         Answer::Locks(locks) => lines(out, &coordination::lock_rows(locks, printer.hex))?,
         Answer::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
         Answer::LeaderMoved { from, to, .. } => {
@@ -104,39 +109,32 @@ pub(super) fn write(
     Ok(Written::Yes)
 }
 
-fn status_line(
-    out: &mut impl Write,
-    printer: &Printer,
-    style: Style,
-    text: &str,
-) -> io::Result<()> {
-    let style = printer.style(style);
-    writeln!(out, "{style}{text}{style:#}")
+fn status_line(out: &mut Output, printer: &Printer, style: Style, text: &str) -> io::Result<()> {
+    out.styled(printer.style(style), text.as_bytes())?;
+    writeln!(out)
 }
 
-fn key_values(out: &mut impl Write, printer: &Printer, kvs: &[KeyValue]) -> io::Result<()> {
+fn key_values(out: &mut Output, printer: &Printer, kvs: &[KeyValue]) -> io::Result<()> {
     let style = printer.style(KEY);
     for kv in kvs {
         if !printer.value_only {
-            write!(out, "{style}")?;
-            bytes(out, printer, &kv.key)?;
-            writeln!(out, "{style:#}")?;
+            out.styled(style, &bytes(printer, &kv.key))?;
+            writeln!(out)?;
         }
-        bytes(out, printer, &kv.value)?;
+        out.write_all(&bytes(printer, &kv.value))?;
         writeln!(out)?;
     }
     Ok(())
 }
 
-fn bytes(out: &mut impl Write, printer: &Printer, bytes: &[u8]) -> io::Result<()> {
-    if printer.hex {
-        out.write_all(hex(bytes).as_bytes())
-    } else {
-        out.write_all(bytes)
+fn bytes<'a>(printer: &Printer, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+    match printer.hex {
+        true => hex(bytes).into_bytes().into(),
+        false => bytes.into(),
     }
 }
 
-fn txn(out: &mut impl Write, printer: &Printer, done: &TxnResult) -> io::Result<()> {
+fn txn(out: &mut Output, printer: &Printer, done: &TxnResult) -> io::Result<()> {
     match done.succeeded {
         true => status_line(out, printer, GOOD, "SUCCESS")?,
         false => status_line(out, printer, BAD, "FAILURE")?,
@@ -154,7 +152,7 @@ fn txn(out: &mut impl Write, printer: &Printer, done: &TxnResult) -> io::Result<
     Ok(())
 }
 
-fn watch(out: &mut impl Write, printer: &Printer, changes: &Changes) -> io::Result<()> {
+fn watch(out: &mut Output, printer: &Printer, changes: &Changes) -> io::Result<()> {
     for event in &changes.events {
         match event.kind {
             EventKind::Put => status_line(out, printer, GOOD, "PUT")?,
@@ -218,7 +216,7 @@ fn member_added(
     writeln!(out, "ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
 }
 
-fn health(out: &mut impl Write, printer: &Printer, endpoints: &[Health]) -> io::Result<()> {
+fn health(out: &mut Output, printer: &Printer, endpoints: &[Health]) -> io::Result<()> {
     for Health {
         endpoint,
         took,
@@ -227,15 +225,15 @@ fn health(out: &mut impl Write, printer: &Printer, endpoints: &[Health]) -> io::
     {
         match error {
             None => {
-                let style = printer.style(GOOD);
+                write!(out, "{endpoint} is ")?;
+                out.styled(printer.style(GOOD), b"healthy")?;
                 let took = duration(*took);
-                writeln!(
-                    out,
-                    "{endpoint} is {style}healthy{style:#}: successfully committed proposal: took = {took}"
-                )?;
+                writeln!(out, ": successfully committed proposal: took = {took}")?;
             }
             Some(error) => anstream::eprintln!(
-                "{endpoint} is {BAD}unhealthy{BAD:#}: failed to commit proposal: {error}"
+                "{} is {BAD}unhealthy{BAD:#}: failed to commit proposal: {}",
+                escape(endpoint.as_bytes()),
+                escape(error.as_bytes())
             ),
         }
     }

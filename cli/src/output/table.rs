@@ -12,34 +12,35 @@ use unicode_width::UnicodeWidthStr;
 use super::answer::Answer;
 use super::member_tables::{self, Table};
 use super::{Printer, Written, coordination};
+use crate::terminal::{Output, escape};
 
 /// Wider cells are wrapped at spaces.
 const MAX_CELL_WIDTH: usize = 30;
 
-pub(super) fn write(
-    out: &mut impl Write,
-    printer: &Printer,
-    answer: &Answer,
-) -> io::Result<Written> {
+pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io::Result<Written> {
     let table = match answer {
         Answer::Members(members) => member_tables::members(members),
         Answer::Health(endpoints) => member_tables::health(endpoints),
         Answer::Statuses(statuses) => member_tables::statuses(statuses),
         Answer::Hashes(hashes) => member_tables::hashes(hashes),
         Answer::FileStatus(status) => member_tables::file_status(status),
+        Answer::FileHash(hash) => member_tables::file_hash(hash),
         Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),
         Answer::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
         _ => return Ok(Written::Unsupported),
     };
     if printer.terminal {
-        for_terminal(out, printer, table)?;
+        for_terminal(out.unescaped(), printer, table)?;
     } else {
         as_etcdctl(out, &table)?;
     }
     Ok(Written::Yes)
 }
 
-fn for_terminal(out: &mut impl Write, printer: &Printer, table: Table) -> io::Result<()> {
+fn for_terminal(out: &mut impl Write, printer: &Printer, mut table: Table) -> io::Result<()> {
+    for cell in table.rows.iter_mut().flatten() {
+        *cell = escape(cell.as_bytes());
+    }
     let mut drawn = comfy_table::Table::new();
     // Some terminals report a width of 0 when they do not know it.
     let room = drawn.width().map(usize::from).filter(|&room| room > 0);

@@ -94,6 +94,10 @@ pub(crate) const SNAPSHOT: Rpc<SnapshotRequest, SnapshotResponse> =
     Rpc::read("/etcdserverpb.Maintenance/Snapshot");
 pub(crate) const MOVE_LEADER: Rpc<MoveLeaderRequest, MoveLeaderResponse> =
     Rpc::write("/etcdserverpb.Maintenance/MoveLeader");
+pub(crate) const DOWNGRADE: Rpc<DowngradeRequest, DowngradeResponse> =
+    Rpc::write("/etcdserverpb.Maintenance/Downgrade");
+pub(crate) const VALIDATE_DOWNGRADE: Rpc<DowngradeRequest, DowngradeResponse> =
+    Rpc::read("/etcdserverpb.Maintenance/Downgrade");
 /// The call creates a token and changes nothing else, so it may be repeated.
 pub(super) const AUTHENTICATE: Rpc<AuthenticateRequest, AuthenticateResponse> =
     Rpc::read("/etcdserverpb.Auth/Authenticate");

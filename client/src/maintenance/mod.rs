@@ -1,8 +1,9 @@
-//! Maintenance of members, with one file for each operation. All operations except alarms concern only the connected
-//! member and work without a leader. To choose the member, see `Client::at`.
+//! Maintenance of members, with one file for each operation. All operations except alarms and downgrades concern only
+//! the connected member and work without a leader. To choose the member, see `Client::at`.
 
 pub(crate) mod alarms;
 pub(crate) mod defragment;
+pub(crate) mod downgrade;
 pub(crate) mod hash;
 pub(crate) mod move_leader;
 pub(crate) mod snapshot;

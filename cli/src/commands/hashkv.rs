@@ -1,0 +1,32 @@
+//! `hashkv`: hashes the history in a snapshot file or of a stopped member, as in etcdutl. `endpoint hashkv` asks running
+//! members.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use keystead_server::offline;
+
+use crate::command_error::Result;
+use crate::output::Printer;
+use crate::output::answer::Answer;
+use crate::progress_bar::with_bar;
+
+/// Shows the hash of the keys and their history in a snapshot file, or of a stopped member
+#[derive(Args)]
+#[command(after_help = "Example: keystead hashkv backup.db --rev 1000")]
+pub struct Hashkv {
+    /// A snapshot file, a data directory, or member/snap/db in one
+    #[arg(value_name = "FILE")]
+    path: PathBuf,
+    /// Last revision to include. 0 means the newest
+    #[arg(long, value_name = "REVISION", default_value_t = 0)]
+    rev: i64,
+}
+
+impl Hashkv {
+    pub async fn run(self, printer: Printer) -> Result<()> {
+        let Hashkv { path, rev } = self;
+        let hash = with_bar(move |progress| offline::hash_kv(&path, rev, progress)).await?;
+        printer.print(&Answer::FileHash(&hash))
+    }
+}

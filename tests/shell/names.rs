@@ -1,0 +1,88 @@
+//! The names by which the program is called, and the Debian packages that offer them.
+
+use std::path::Path;
+
+use keystead_tests::{keystead, skip};
+use tokio::process::Command;
+
+use super::finish;
+
+async fn run(program: &Path, line: &str) -> (i32, String, String) {
+    finish(Command::new(program).args(line.split(' '))).await
+}
+
+#[tokio::test]
+async fn the_arguments_of_the_image_may_begin_with_a_program_of_etcd() {
+    for (line, expected) in [
+        ("serve /usr/local/bin/etcd --version", "etcd Version: 3."),
+        ("serve etcdctl version", "etcdctl version: 3."),
+        ("serve etcdutl version", "etcdutl version: 3."),
+        (
+            "serve --data-dir=/var/lib/etcd --version",
+            "etcd Version: 3.",
+        ),
+    ] {
+        let (_, output, errors) = run(&keystead(), line).await;
+        assert!(output.starts_with(expected), "{line}: {output}{errors}");
+    }
+}
+
+#[tokio::test]
+async fn the_error_for_a_proxy_recommends_that_of_etcd() {
+    for line in ["grpc-proxy start", "serve etcd gateway start"] {
+        let (code, _, errors) = run(&keystead(), line).await;
+        let advises = errors.contains("etcd's own works in front of Keystead");
+        assert!(code == 1 && advises, "{line}: {errors}");
+    }
+}
+
+#[tokio::test]
+async fn abbreviations_keep_their_meaning_beside_newer_commands() {
+    for (short, long) in [
+        ("h", "help"),
+        ("h get", "help get"),
+        ("def -h", "defrag -h"),
+    ] {
+        let expected = run(&keystead(), long).await;
+        assert_eq!(run(&keystead(), short).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn only_the_second_debian_package_takes_the_place_of_etcd() {
+    if Command::new("dpkg-deb").output().await.is_err() {
+        return skip("dpkg-deb is missing, so no Debian package can be built");
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/debian/build");
+    let mut build = Command::new(script);
+    build.arg(keystead()).env("CARGO_TARGET_DIR", dir.path());
+    build.env("DPKG_DEB_COMPRESSOR_TYPE", "none");
+    let (code, packages, errors) = finish(&mut build).await;
+    assert_eq!(code, 0, "{errors}");
+    let root = dir.path().join("root");
+    let packages = Vec::from_iter(packages.lines());
+    let [own, in_place] = packages[..] else {
+        panic!("two packages: {packages:?}");
+    };
+    for (package, names, conflicts) in [
+        (own, "usr/lib/keystead/bin", ""),
+        (in_place, "usr/bin", "etcd-server, etcd-client"),
+    ] {
+        assert!(root.join("usr/bin/etcd").symlink_metadata().is_err());
+        let (code, _, errors) =
+            finish(Command::new("dpkg-deb").args(["-x", package]).arg(&root)).await;
+        assert_eq!(code, 0, "{errors}");
+        let (_, field, _) =
+            finish(Command::new("dpkg-deb").args(["-f", package, "Conflicts"])).await;
+        assert_eq!(field.trim(), conflicts);
+        for (name, line) in [
+            ("etcd", "--version"),
+            ("etcdctl", "version"),
+            ("etcdutl", "version"),
+        ] {
+            let (_, output, _) = run(&root.join(names).join(name), line).await;
+            assert!(output.starts_with(&format!("{name} ")), "{output}");
+        }
+    }
+}
