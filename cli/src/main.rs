@@ -19,6 +19,7 @@ mod progress_bar;
 mod serve;
 mod terminal;
 mod version;
+mod warning_rate;
 
 use std::ffi::OsString;
 use std::path::Path;

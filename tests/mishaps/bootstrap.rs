@@ -43,7 +43,8 @@ async fn two_members_with_swapped_addresses_do_not_accept_messages_for_each_othe
         if cluster.kind() == Kind::Keystead {
             eventually("a warning about the addresses", async || {
                 let log = cluster.member(1).log();
-                let logged = log.contains("are the addresses of two members swapped?");
+                let logged = log.contains("are the addresses of two members swapped?")
+                    && log.contains("ignored streaming request; ID mismatch");
                 logged.then_some(())
             })
             .await;

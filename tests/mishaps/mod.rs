@@ -2,9 +2,11 @@
 
 mod bootstrap;
 mod disk;
+mod etcd_peers;
 mod leader;
 mod leases;
 mod links;
+mod log_lines;
 mod majority;
 mod refusals;
 mod snapshot;
@@ -14,7 +16,7 @@ mod timeouts;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{PutRequest, RangeRequest};
-use keystead_tests::{Cluster, Kind, Unary, eventually};
+use keystead_tests::{Cluster, Kind, Server, Unary, eventually};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -66,6 +68,11 @@ async fn get(channel: Channel, key: &str, serializable: bool) -> Result<Option<S
 async fn within<T>(answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let answer = timeout(ANSWER_LIMIT, answer).await;
     answer.expect("a member answers every request, at the latest with a timeout")
+}
+
+/// Waits until the log of a server contains a text.
+async fn logs(server: &Server, text: &str) {
+    eventually(text, async || server.log().contains(text).then_some(())).await;
 }
 
 /// Repeats a write until the member accepts it.

@@ -69,17 +69,21 @@ pub fn start(log: &Log<'_>) -> Result<(), String> {
         .map(|output| layer(output, rotation.as_ref(), for_people, to_terminal))
         .collect::<Result<Vec<_>, _>>()?;
     // At INFO, openraft logs internal details. At WARN, it logs every failed heartbeat to a member
-    // that is down.
+    // that is down. At ERROR, it logs what finds it stopped in a clean stop, and failures that the member logs too.
     let library = if level == LevelFilter::DEBUG {
         level
     } else {
-        level.min(LevelFilter::ERROR)
+        LevelFilter::OFF
     };
     let filter = Targets::new()
         .with_default(level)
         .with_target("openraft", library);
+    let rate = crate::warning_rate::WarningRate::start();
+    let rate = rate.map_err(|error| format!("cannot start a thread for the log: {error}"))?;
     tracing_subscriber::registry()
-        .with(layers.with_filter(filter))
+        .with(layers)
+        .with(filter)
+        .with(rate)
         .init();
     Ok(())
 }
