@@ -163,7 +163,8 @@ async fn a_flood_of_refusals_is_logged_at_a_bounded_rate() {
         .log()
         .matches("rejected request on client endpoint")
         .count() as u64;
-    let allowed = 101 + began.elapsed().as_secs();
+    // A period of 10 s may end during the flood.
+    let allowed = 100 * (2 + began.elapsed().as_secs() / 10);
     assert!(
         (100..=allowed).contains(&lines),
         "{lines} lines, {allowed} allowed"
