@@ -1,5 +1,6 @@
 //! The validated configuration of a member. The command line builds it, so the member itself never
-//! sees an invalid option.
+//! sees an invalid option. The defaults stand here, or in the configuration of the crate that reads
+//! them; the flags and their help take them from [`Config::default`].
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,7 +8,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use keystead_bootstrap::SelfSigned;
-pub use keystead_bootstrap::{Discovery, Registry, RegistryEndpoint, SrvRecords};
+pub use keystead_bootstrap::{DEFAULT_PEER_URL, Discovery, Registry, RegistryEndpoint, SrvRecords};
+use keystead_raft::{self as raft, Identity};
+use keystead_state::{Limits, quota};
 use keystead_tls as tls;
 pub use keystead_traces::Config as Traces;
 
@@ -16,8 +19,11 @@ use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
 /// The etcd release that this member behaves like and reports by default.
 pub const REPORTED_VERSION: &str = "3.6.16";
 
-/// The default storage quota: 2 GiB, as in etcd.
-pub const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
+/// The URL at which a member serves clients, unless it is given another.
+pub const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
+
+/// The default storage quota.
+pub const DEFAULT_QUOTA_BYTES: i64 = quota::DEFAULT_BYTES as i64;
 
 /// The default lifetime of an unused simple token: five minutes, as in etcd.
 pub const DEFAULT_TOKEN_TTL: Duration = Duration::from_secs(300);
@@ -67,15 +73,6 @@ pub struct Config {
     pub joins: bool,
     /// Distinguishes clusters whose members have the same URLs.
     pub cluster_token: String,
-    /// Whether to turn this member into a new cluster of its own, with its data, because the other
-    /// members are lost.
-    pub force_new_cluster: bool,
-    /// Whether to refuse membership changes that might cost the cluster its quorum.
-    pub strict_reconfig_check: bool,
-    /// The most learners.
-    pub max_learners: usize,
-    /// Whether a restarted member first compares its data with that of the other members.
-    pub initial_corrupt_check: bool,
     /// How often the leader compares the history of all members. None turns the check off.
     pub corrupt_check_interval: Option<Duration>,
     /// How often the leader compares the hashes that compactions store. None turns the check off.
@@ -83,10 +80,6 @@ pub struct Config {
     /// The time between two checkpoints of a lease's remaining time. None turns checkpoints off: a
     /// new leader then gives every lease its whole TTL again.
     pub lease_checkpoint_interval: Option<Duration>,
-    /// The time between heartbeats.
-    pub heartbeat: Duration,
-    /// The time without a leader before an election starts.
-    pub election_timeout: Duration,
     /// The logical size of the data at which the alarm NOSPACE is raised. None means no limit.
     pub quota_bytes: Option<i64>,
     /// The most operations in one transaction.
@@ -99,12 +92,6 @@ pub struct Config {
     pub watch_progress_interval: Duration,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
-    /// How many revisions one step of a physical compaction removes. The default is ten times that
-    /// of etcd, because a step blocks neither writes nor readers here and each step costs a
-    /// transaction.
-    pub compaction_batch: usize,
-    /// The pause between two steps of a physical compaction.
-    pub compaction_pause: Duration,
     /// The etcd version that Status and `/version` report.
     pub reported_version: String,
     /// How idle connections are checked with pings.
@@ -128,8 +115,9 @@ pub struct Config {
     /// The bcrypt cost of password hashes, from [`crate::auth::MIN_BCRYPT_COST`] to
     /// [`crate::auth::MAX_BCRYPT_COST`].
     pub bcrypt_cost: u32,
-    /// Sizes and intervals of the storage, for tuning and for tests with small limits.
-    pub storage: Storage,
+    /// The settings of consensus and storage. The start replaces those that follow from the fields
+    /// above or from the data directory, such as the paths, ids and certificates.
+    pub consensus: raft::Config,
 }
 
 /// An address to listen on.
@@ -193,24 +181,6 @@ pub struct Keepalive {
     pub min_time: Duration,
 }
 
-/// Sizes and intervals of the storage.
-#[derive(Clone, Debug)]
-pub struct Storage {
-    /// The largest size of a segment of the write-ahead log, in bytes.
-    pub wal_segment_bytes: u64,
-    /// How many bytes of recent history to keep in memory.
-    pub ring_bytes: usize,
-    /// The longest time until applied writes are flushed to the store's file.
-    pub flush_interval: Duration,
-    /// How many bytes of applied writes cause a flush to the store's file.
-    pub flush_bytes: usize,
-    /// How often to save the key index.
-    pub checkpoint_interval: Duration,
-    /// How many bytes of applied writes may wait for a flush. Above this limit, writes are refused.
-    /// Space for them is reserved on the disk.
-    pub unflushed_limit_bytes: u64,
-}
-
 /// The durations above which a request is logged as a warning, as in etcd's
 /// `--warning-*-duration`.
 #[derive(Clone, Copy, Debug)]
@@ -239,7 +209,7 @@ impl Config {
     /// How long the server may take for a request, as in etcd: 5 s for the disk plus two election
     /// timeouts.
     pub fn request_timeout(&self) -> Duration {
-        Duration::from_secs(5) + 2 * self.election_timeout
+        Duration::from_secs(5) + 2 * self.consensus.election_timeout
     }
 
     /// The largest gRPC message that a client may send.
@@ -250,8 +220,8 @@ impl Config {
     /// The shortest TTL of a lease: one and a half election timeouts, rounded up to whole
     /// heartbeats and then to whole seconds.
     pub fn min_lease_ttl_secs(&self) -> i64 {
-        let heartbeat = self.heartbeat.as_millis().max(1);
-        let ticks = self.election_timeout.as_millis() / heartbeat;
+        let heartbeat = self.consensus.heartbeat.as_millis().max(1);
+        let ticks = self.consensus.election_timeout.as_millis() / heartbeat;
         let millis = (3 * ticks).div_ceil(2) * heartbeat;
         i64::try_from(millis.div_ceil(1000)).unwrap_or(i64::MAX)
     }
@@ -272,12 +242,13 @@ impl Config {
 impl Default for Config {
     /// etcd's defaults: one member named `default` on etcd's usual ports of this host.
     fn default() -> Self {
+        let bootstrap = keystead_bootstrap::Config::default();
         Self {
-            name: "default".into(),
-            data_dir: "default.keystead".into(),
+            data_dir: format!("{}.keystead", bootstrap.name).into(),
+            name: bootstrap.name,
             wal_dir: None,
-            listen_client: vec![ListenAddress::Tcp(([127, 0, 0, 1], 2379).into()).into()],
-            listen_peer: vec![ListenAddress::Tcp(([127, 0, 0, 1], 2380).into()).into()],
+            listen_client: vec![on_loopback(DEFAULT_CLIENT_URL)],
+            listen_peer: vec![on_loopback(DEFAULT_PEER_URL)],
             share_ports: false,
             client_tls: None,
             peer_tls: None,
@@ -285,29 +256,21 @@ impl Default for Config {
             users_from_certificates: false,
             listen_client_http: Vec::new(),
             listen_metrics: Vec::new(),
-            advertise_client_urls: vec!["http://localhost:2379".into()],
-            advertise_peer_urls: vec!["http://localhost:2380".into()],
-            initial_cluster: None,
-            discovery: None,
-            joins: false,
-            cluster_token: "etcd-cluster".into(),
-            force_new_cluster: false,
-            strict_reconfig_check: true,
-            max_learners: 1,
-            initial_corrupt_check: false,
+            advertise_client_urls: vec![DEFAULT_CLIENT_URL.into()],
+            advertise_peer_urls: bootstrap.advertise_peer_urls,
+            initial_cluster: bootstrap.initial_cluster,
+            discovery: bootstrap.discovery,
+            joins: bootstrap.joins,
+            cluster_token: bootstrap.cluster_token,
             corrupt_check_interval: None,
             compact_hash_check_interval: None,
             lease_checkpoint_interval: None,
-            heartbeat: Duration::from_millis(100),
-            election_timeout: Duration::from_millis(1000),
             quota_bytes: Some(DEFAULT_QUOTA_BYTES),
             max_txn_ops: 128,
             max_request_bytes: 1_572_864,
             max_concurrent_streams: u32::MAX,
             watch_progress_interval: Duration::from_secs(600),
             auto_compaction: AutoCompaction::Off,
-            compaction_batch: 10_000,
-            compaction_pause: Duration::from_millis(10),
             reported_version: REPORTED_VERSION.into(),
             keepalive: Keepalive::default(),
             grpc_gateway: true,
@@ -321,9 +284,25 @@ impl Default for Config {
             traces: None,
             warn_after: WarnAfter::default(),
             bcrypt_cost: DEFAULT_BCRYPT_COST,
-            storage: Storage::default(),
+            consensus: default_consensus(),
         }
     }
+}
+
+/// Listens on 127.0.0.1 at the port of a default URL.
+fn on_loopback(url: &str) -> Listen {
+    let port = url.rsplit(':').next().and_then(|port| port.parse().ok());
+    let port = port.expect("the default URLs end with a port");
+    ListenAddress::Tcp(([127, 0, 0, 1], port).into()).into()
+}
+
+/// The defaults of consensus, for a member whose directory and ids are not known yet.
+fn default_consensus() -> raft::Config {
+    let unknown = Identity {
+        cluster_id: 0,
+        member_id: 0,
+    };
+    raft::Config::at(PathBuf::new(), unknown, Limits::default())
 }
 
 impl Default for Keepalive {
@@ -340,20 +319,7 @@ impl Default for WarnAfter {
     fn default() -> Self {
         Self {
             unary: Duration::from_millis(300),
-            apply: Duration::from_millis(100),
-        }
-    }
-}
-
-impl Default for Storage {
-    fn default() -> Self {
-        Self {
-            wal_segment_bytes: 64 << 20,
-            ring_bytes: 32 << 20,
-            flush_interval: Duration::from_secs(1),
-            flush_bytes: 8 << 20,
-            checkpoint_interval: Duration::from_secs(600),
-            unflushed_limit_bytes: 64 << 20,
+            apply: default_consensus().slow_apply,
         }
     }
 }
@@ -372,29 +338,8 @@ mod tests {
     #[test]
     fn the_shortest_lease_is_two_seconds_by_default() {
         assert_eq!(Config::default().min_lease_ttl_secs(), 2);
-        let slow = Config {
-            election_timeout: Duration::from_secs(5),
-            ..Config::default()
-        };
+        let mut slow = Config::default();
+        slow.consensus.election_timeout = Duration::from_secs(5);
         assert_eq!(slow.min_lease_ttl_secs(), 8);
-    }
-
-    #[test]
-    fn the_store_has_the_defaults_of_the_crate_that_opens_it() {
-        let identity = keystead_raft::Identity {
-            cluster_id: 1,
-            member_id: 1,
-        };
-        let limits = keystead_state::Limits { quota_bytes: 0 };
-        let raft = keystead_raft::Config::at("", identity, limits);
-        let storage = Storage {
-            wal_segment_bytes: raft.wal_segment_bytes,
-            ring_bytes: raft.ring_bytes,
-            flush_interval: raft.flush_interval,
-            flush_bytes: raft.flush_bytes as usize,
-            checkpoint_interval: raft.checkpoint_interval,
-            unflushed_limit_bytes: raft.unflushed_limit_bytes,
-        };
-        assert_eq!(format!("{storage:?}"), format!("{:?}", Storage::default()));
     }
 }

@@ -161,7 +161,7 @@ impl RunningMember {
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
         let lessor = Arc::new(Lessor::new(
             Arc::new(BootClock),
-            config.election_timeout,
+            config.consensus.election_timeout,
             config.lease_checkpoint_interval,
         ));
         let (removed, was_removed) = watch::channel(false);
@@ -285,29 +285,21 @@ fn raft_config(config: &Config, bootstrap: Bootstrap, tls: Option<PeerTls>) -> r
     let limits = Limits {
         quota_bytes: config.quota_bytes.unwrap_or(-1),
     };
+    let placed = raft::Config::at(&config.data_dir, bootstrap.identity, limits);
+    let segment_bytes = config.consensus.wal_segment_bytes;
     raft::Config {
-        founders: bootstrap.initial_members,
-        force_new_cluster: config.force_new_cluster,
-        strict_reconfig_check: config.strict_reconfig_check,
-        max_learners: config.max_learners,
-        initial_corrupt_check: config.initial_corrupt_check,
-        tls,
-        heartbeat: config.heartbeat,
-        election_timeout: config.election_timeout,
-        wal_first_segment_bytes: config.storage.wal_segment_bytes / FIRST_SEGMENT_PART,
-        wal_segment_bytes: config.storage.wal_segment_bytes,
-        // Keep one segment of entries for followers that are behind.
-        wal_retained_bytes: config.storage.wal_segment_bytes,
-        ring_bytes: config.storage.ring_bytes,
-        flush_interval: config.storage.flush_interval,
-        flush_bytes: config.storage.flush_bytes as u64,
-        checkpoint_interval: config.storage.checkpoint_interval,
+        data_dir: placed.data_dir,
         wal_dir: config.wal_dir.clone(),
-        compaction_batch: config.compaction_batch,
-        compaction_pause: config.compaction_pause,
+        identity: placed.identity,
+        founders: bootstrap.initial_members,
+        tls,
+        limits,
+        map_bytes: placed.map_bytes,
+        wal_first_segment_bytes: segment_bytes / FIRST_SEGMENT_PART,
+        // Keep one segment of entries for followers that are behind.
+        wal_retained_bytes: segment_bytes,
         slow_apply: config.warn_after.apply,
-        unflushed_limit_bytes: config.storage.unflushed_limit_bytes,
-        ..raft::Config::at(&config.data_dir, bootstrap.identity, limits)
+        ..config.consensus.clone()
     }
 }
 

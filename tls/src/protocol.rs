@@ -113,6 +113,15 @@ impl FromStr for CipherSuite {
     }
 }
 
+impl fmt::Display for Version {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(match self {
+            Self::Tls12 => "TLS1.2",
+            Self::Tls13 => "TLS1.3",
+        })
+    }
+}
+
 impl FromStr for Version {
     type Err = String;
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use keystead_server::config::DEFAULT_PEER_URL;
 use keystead_server::{Config, offline, snapshot};
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -13,7 +14,6 @@ use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::answer::Answer;
 use crate::progress_bar::{bytes_bar, with_bar};
-use crate::serve::addresses::DEFAULT_PEER_URL;
 use crate::serve::url;
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
@@ -56,7 +56,7 @@ pub struct Restore {
     #[arg(value_name = "FILE", num_args = 0..)]
     args: Vec<String>,
     /// The member's name
-    #[arg(long, value_name = "NAME", default_value = "default")]
+    #[arg(long, value_name = "NAME", default_value_t = Config::default().name)]
     name: String,
     /// The new data directory [default: NAME.keystead, or NAME.etcd if the program has the name of a tool of etcd]
     #[arg(long, value_name = "DIRECTORY")]
@@ -68,7 +68,7 @@ pub struct Restore {
     #[arg(long, value_name = "MEMBERS")]
     initial_cluster: Option<String>,
     /// Distinguishes clusters whose members have the same URLs
-    #[arg(long, value_name = "TOKEN", default_value = "etcd-cluster")]
+    #[arg(long, value_name = "TOKEN", default_value_t = Config::default().cluster_token)]
     initial_cluster_token: String,
     /// The URLs at which the other members reach this one, separated by commas
     #[arg(long, value_name = "URLS", default_value = DEFAULT_PEER_URL)]

@@ -1,25 +1,20 @@
-//! Reads the flags with URLs: the addresses to listen on and the URLs to advertise. `config.rs`
-//! calls it.
+//! Reads the flags with URLs: the addresses to listen on and the URLs to advertise. The files in
+//! `flags/` call it.
 
 use keystead_server::config::{Encryption, Listen};
 
 use super::given::{Given, Refusal};
 use super::url::{self, Url};
 
-pub const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
-pub const DEFAULT_PEER_URL: &str = "http://localhost:2380";
-
-/// Reads a list of URLs. An empty default means none.
+/// Reads a list of URLs. It is empty if the flag has neither a value nor a default.
 ///
 /// # Errors
 /// etcd's message for an invalid URL.
-pub fn urls(given: &Given, name: &str, default: &str) -> Result<Vec<Url>, Refusal> {
-    let default = match default {
-        "" if given.text(name).is_none() => return Ok(Vec::new()),
-        "" => Vec::new(),
-        urls => url::list(urls)?,
-    };
-    given.read(name, default, url::list)
+pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, Refusal> {
+    given.parse(name, |text| match text {
+        "" => Ok(Vec::new()),
+        urls => url::list(urls),
+    })
 }
 
 /// Returns the addresses to listen on. If an `http` and an `https` URL name the same port, it
@@ -51,8 +46,8 @@ pub fn listened(urls: &[Url]) -> Result<Vec<Listen>, Refusal> {
 ///
 /// # Errors
 /// etcd's message for a URL to which nothing can connect.
-pub fn advertised(given: &Given, name: &str, default: &str) -> Result<Vec<String>, Refusal> {
-    let urls = urls(given, name, default)?;
+pub fn advertised(given: &Given, name: &str) -> Result<Vec<String>, Refusal> {
+    let urls = urls(given, name)?;
     let texts: Vec<String> = urls.iter().map(Url::to_string).collect();
     for url in urls {
         url.check_advertised().map_err(|why| {

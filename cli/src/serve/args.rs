@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::serve::flags::{
-    self, CONFIG_FILE, Effect, Flag, GROUPS, Kind, REPORTED_VERSION, VERSION,
-};
+use crate::serve::file;
+use crate::serve::flag::Effect;
+use crate::serve::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
 use crate::serve::given::{self, Given, Origin, Refusal, variable};
-use crate::serve::{file, value};
+use crate::serve::value::{self, Kind};
 
 /// Why the arguments start no member.
 #[derive(Debug)]
@@ -35,24 +35,28 @@ pub fn command(program: &'static str) -> Command {
         .next_line_help(true)
         .disable_version_flag(true)
         .args_override_self(true);
-    for group in GROUPS {
-        let shown = group.flags.iter().map(|flag| {
-            let arg = arg(flag.name, flag.kind).help(help(flag));
-            arg.help_heading(group.heading)
-        });
-        command = command.args(shown);
+    let mut hidden = Vec::new();
+    for group in TABLE.0 {
+        for flag in group.flags() {
+            let kind = flag.kind();
+            let named = arg(flag.name, kind);
+            if let Effect::Configures(text) = flag.effect {
+                let named = named.help(help(text, &flag.default_text()));
+                command = command.arg(named.help_heading(group.heading));
+            } else {
+                hidden.push(named);
+            }
+            hidden.extend(flag.aliases.iter().map(|alias| arg(alias, kind)));
+        }
     }
-    let is_hidden = |name, effect| !matches!(effect, Effect::Sets(flag) if flag == name);
-    let hidden = flags::every().filter(|(name, _, effect)| is_hidden(*name, *effect));
-    command.args(hidden.map(|(name, kind, _)| arg(name, kind).hide(true)))
+    command.args(hidden.into_iter().map(|arg| arg.hide(true)))
 }
 
-fn help(flag: &Flag) -> String {
-    let Flag { help, default, .. } = flag;
+fn help(text: &str, default: &str) -> String {
     if default.is_empty() {
-        (*help).to_owned()
+        text.to_owned()
     } else {
-        format!("{help} [default: {default}]")
+        format!("{text} [default: {default}]")
     }
 }
 
@@ -97,16 +101,17 @@ fn read_all(
     matches: &ArgMatches,
     mut variables: BTreeMap<String, String>,
 ) -> Result<Given, Refusal> {
-    let flags: Vec<(&str, &str)> = flags::every()
-        .filter_map(|(name, ..)| Some((name, matches.get_one::<String>(name)?.as_str())))
-        .collect();
-    // Go's flag package checks every flag before etcd reads the configuration file, so an invalid
-    // one is always an error.
-    for (name, text) in &flags {
-        given::check(name, text, Origin::Flag)?;
+    let mut flags = Vec::new();
+    for (name, flag) in TABLE.names() {
+        if let Some(text) = matches.get_one::<String>(name) {
+            // Go's flag package checks every flag before etcd reads the configuration file, so an
+            // invalid one is always an error.
+            given::check(name, flag.kind(), text, Origin::Flag)?;
+            flags.push((name, text.as_str()));
+        }
     }
     let last = |wanted| flags.iter().find(|(name, _)| *name == wanted);
-    let mut given = Given::default();
+    let mut given = Given::new(TABLE);
     if last(VERSION).is_some_and(|(_, text)| value::switch(text) == Ok(true)) {
         given.version = true;
         let reported = last(REPORTED_VERSION).map(|(_, text)| (*text).to_owned());
@@ -132,7 +137,7 @@ fn read_variables(
     matches: &ArgMatches,
     mut variables: BTreeMap<String, String>,
 ) -> Result<(), Refusal> {
-    for (name, ..) in flags::every() {
+    for (name, _) in TABLE.names() {
         let variable = variable(name);
         let Some(text) = variables.remove(&variable) else {
             continue;

@@ -7,8 +7,9 @@
 
 use serde_json::{Map, Number, Value};
 
-use crate::serve::flags::{self, Kind};
+use crate::serve::flags::TABLE;
 use crate::serve::given::{Given, Origin, Refusal};
+use crate::serve::value::Kind;
 
 /// The flag that each key of an object sets.
 type Keys = &'static [(&'static str, &'static str)];
@@ -125,7 +126,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
 }
 
 fn parse(text: &str) -> Result<Given, Refusal> {
-    let mut given = Given::default();
+    let mut given = Given::new(TABLE);
     let not_yaml = |error: yaml_serde::Error| {
         // They look like spaces, and come with text that was copied from a web page.
         let hint = match text.contains('\u{a0}') {
@@ -181,14 +182,14 @@ fn take_object(given: &mut Given, object: &str, keys: Keys, value: Value) -> Res
 
 /// Sets the flag `name` from the value of `key`.
 fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), Refusal> {
-    let (kind, text) = match flags::find(name) {
-        Some((_, Kind::Ignored, _)) | None => {
+    let (kind, text) = match TABLE.find(name).map(|(_, flag)| flag.kind()) {
+        Some(Kind::Ignored) | None => {
             let warning = format!("unknown option {key:?} in the configuration file");
             given.warnings.push(warning);
             return Ok(());
         }
-        Some((_, kind, _)) if is_default(kind, name, value) => return Ok(()),
-        Some((_, kind, _)) => {
+        Some(kind) if is_default(kind, name, value) => return Ok(()),
+        Some(kind) => {
             let text =
                 as_flag(kind, value).ok_or_else(|| unfit(key, value, expected_type(kind)))?;
             (kind, text)

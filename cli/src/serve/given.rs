@@ -1,14 +1,15 @@
 //! The flag values of `serve`, with the source of each. The parsers of arguments, variables and the
-//! configuration file fill it, and `config.rs` reads it.
+//! configuration file fill it, and the files in `flags/` read it.
 
 use std::collections::BTreeMap;
 
-use crate::serve::flags::{self, Effect, Kind};
-use crate::serve::value;
+use crate::serve::flag::{Effect, Table};
+use crate::serve::value::{self, Kind};
 
 /// The flag values, and warnings for the log.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Given {
+    table: Table,
     values: BTreeMap<&'static str, Value>,
     /// The names that were used, by the name without `experimental-`.
     written: BTreeMap<&'static str, &'static str>,
@@ -56,6 +57,18 @@ impl From<String> for Refusal {
 }
 
 impl Given {
+    /// Starts without values for the flags of `table`.
+    pub fn new(table: Table) -> Self {
+        Self {
+            table,
+            values: BTreeMap::new(),
+            written: BTreeMap::new(),
+            warnings: Vec::new(),
+            file: None,
+            version: false,
+        }
+    }
+
     /// Adds a value under the name that the user wrote. A flag without effect only causes a
     /// warning. Returns false if the flag is unknown.
     ///
@@ -63,48 +76,35 @@ impl Given {
     /// The value has the wrong type or asks for a missing feature, or the flag is already set under
     /// another name.
     pub fn take(&mut self, name: &str, text: &str, origin: Origin) -> Result<bool, Refusal> {
-        let Some((written, kind, effect)) = flags::find(name) else {
+        let Some((written, flag)) = self.table.find(name) else {
             return Ok(false);
         };
-        value::check(kind, text).map_err(|why| unreadable(written, kind, text, origin, &why))?;
+        check(written, flag.kind(), text, origin)?;
         let name = written.strip_prefix("experimental-").unwrap_or(written);
         match self.written.insert(name, written) {
             Some(other) if other != written => return Err(both(name, other, written)),
             _ => {}
         }
-        match effect {
-            Effect::Sets(canonical) => {
+        match flag.effect {
+            Effect::Configures(_) => {
                 let value = Value {
                     text: text.to_owned(),
                     written,
                     origin,
                 };
-                match self.values.insert(canonical, value) {
-                    Some(other) if other.written != written => {
-                        Err(both(canonical, other.written, written))
-                    }
-                    _ => Ok(true),
-                }
+                self.values.insert(flag.name, value);
             }
             Effect::Nothing(why) => {
                 let warning = format!("--{written} has no effect: {why}");
                 self.warnings.push(warning);
-                Ok(true)
             }
-            Effect::Missing { off, feature } => {
-                let is_off = match kind {
-                    Kind::Switch => value::switch(text) == value::switch(off),
-                    _ => text == off,
-                };
-                if is_off {
-                    Ok(true)
-                } else {
-                    Err(Refusal::Invalid(format!(
-                        "--{written}={text}: this version has no {feature}"
-                    )))
-                }
+            Effect::Missing(_) if text == flag.default_text() => {}
+            Effect::Missing(feature) => {
+                let sentence = format!("--{written}={text}: this version has no {feature}");
+                return Err(sentence.into());
             }
         }
+        Ok(true)
     }
 
     /// Returns the value of a flag, if it is set.
@@ -117,36 +117,45 @@ impl Given {
         self.get(name).filter(|text| !text.is_empty())
     }
 
-    /// Parses the value of a flag with `read`. Returns `default` if the flag is not set.
+    /// Returns the value of a flag, or its default if it is not set.
+    pub fn get_or_default(&self, name: &str) -> String {
+        let text = self.get(name);
+        text.map_or_else(|| self.default_text(name), str::to_owned)
+    }
+
+    /// Returns the value of a flag, or its default if it is not set or empty.
+    pub fn text_or_default(&self, name: &str) -> String {
+        let text = self.text(name);
+        text.map_or_else(|| self.default_text(name), str::to_owned)
+    }
+
+    /// Parses the value of a flag, or its default, with `read`.
     ///
     /// # Errors
     /// The error of `read`, with the value and its source.
-    pub fn read<T>(
+    pub fn parse<T>(
         &self,
         name: &str,
-        default: T,
         read: impl FnOnce(&str) -> Result<T, String>,
     ) -> Result<T, Refusal> {
         let Some(value) = self.values.get(name) else {
-            return Ok(default);
+            return read(&self.default_text(name)).map_err(|why| format!("--{name}: {why}").into());
         };
         read(&value.text)
             .map_err(|why| unreadable(value.written, Kind::Text, &value.text, value.origin, &why))
     }
-}
 
-impl Given {
-    /// Parses the value of a flag with `read`. The table of flags has the default.
+    /// Returns the value of a boolean flag, or its default.
     ///
     /// # Errors
-    /// The error of `read`, with the value and its source.
-    pub fn read_or_default<T>(
-        &self,
-        name: &str,
-        read: impl Fn(&str) -> Result<T, String>,
-    ) -> Result<T, Refusal> {
-        let default = read(flags::default(name)).map_err(|why| format!("--{name}: {why}"))?;
-        self.read(name, default, read)
+    /// The flag has another type.
+    pub fn switch(&self, name: &str) -> Result<bool, Refusal> {
+        self.parse(name, value::switch)
+    }
+
+    fn default_text(&self, name: &str) -> String {
+        let found = self.table.find(name);
+        found.map_or_else(String::new, |(_, flag)| flag.default_text())
     }
 }
 
@@ -161,10 +170,7 @@ fn both(name: &str, one: &str, other: &str) -> Refusal {
 ///
 /// # Errors
 /// Go's message.
-pub fn check(name: &str, text: &str, origin: Origin) -> Result<(), Refusal> {
-    let Some((_, kind, _)) = flags::find(name) else {
-        return Ok(());
-    };
+pub fn check(name: &str, kind: Kind, text: &str, origin: Origin) -> Result<(), Refusal> {
     value::check(kind, text).map_err(|why| unreadable(name, kind, text, origin, &why))
 }
 
@@ -193,9 +199,10 @@ fn unreadable(name: &str, kind: Kind, text: &str, origin: Origin, why: &str) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::serve::flags::TABLE;
 
     fn taken(name: &str, text: &str) -> Result<bool, Refusal> {
-        Given::default().take(name, text, Origin::Flag)
+        Given::new(TABLE).take(name, text, Origin::Flag)
     }
 
     #[test]
@@ -230,21 +237,21 @@ mod tests {
 
     #[test]
     fn no_flag_may_be_set_together_with_its_experimental_twin() {
-        let names: Vec<_> = flags::every().collect();
+        let names: Vec<_> = TABLE.names().collect();
         let mut pairs = 0;
-        for &(twin, kind, _) in &names {
+        for &(twin, flag) in &names {
             let plain = twin.strip_prefix("experimental-");
             let Some((name, ..)) = names.iter().find(|(name, ..)| Some(*name) == plain) else {
                 continue;
             };
             pairs += 1;
-            let value = match kind {
+            let value = match flag.kind() {
                 Kind::Duration => "5s",
                 Kind::Switch => "true",
                 _ => "1",
             };
             for (first, second) in [(*name, twin), (twin, *name)] {
-                let mut given = Given::default();
+                let mut given = Given::new(TABLE);
                 for _ in 0..2 {
                     assert_eq!(given.take(first, value, Origin::Flag), Ok(true));
                 }

@@ -162,10 +162,11 @@ mod tests {
     use keystead_server::tls::KeyPair;
 
     use super::*;
+    use crate::serve::flags::TABLE;
     use crate::serve::given::Origin;
 
     fn in_terminal(config: &Config) -> Greeting {
-        let greeting = Greeting::of("keystead", &Given::default(), config, true);
+        let greeting = Greeting::of("keystead", &Given::new(TABLE), config, true);
         greeting.expect("a person is there")
     }
 
@@ -259,7 +260,7 @@ mod tests {
 
     #[test]
     fn programs_get_no_greeting_and_a_configured_log_stays_as_it_is() {
-        let (config, mut given) = (Config::default(), Given::default());
+        let (config, mut given) = (Config::default(), Given::new(TABLE));
         assert!(Greeting::of("keystead", &given, &config, false).is_none());
         assert!(Greeting::of("etcd", &given, &config, true).is_none());
         assert!(in_terminal(&config).quiets_log);

@@ -1,22 +1,17 @@
 //! `keystead serve`: parses the flags, runs a member and stops it on a signal. The exit codes are
 //! etcd's.
 
-pub mod addresses;
+mod addresses;
 pub mod args;
-mod auto_compaction;
 mod config;
-mod discovery;
+mod field;
 mod file;
+mod flag;
 mod flags;
-mod gates;
 mod given;
 mod greeting;
-mod http;
 mod logging;
 mod rotation;
-mod tls;
-mod tokens;
-mod traces;
 pub mod url;
 pub mod value;
 
@@ -85,23 +80,15 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
     let start = Start {
         greeting,
         config,
-        stops_with_stdin: given.read(STOP_WITH_STDIN, false, value::switch)?,
+        stops_with_stdin: given.switch(STOP_WITH_STDIN)?,
     };
-    let usual = Log::default();
-    let level = match quiets_log {
-        true => "warn",
-        false => given.text("log-level").unwrap_or(usual.level),
-    };
+    let mut usual = Log::default();
+    if quiets_log {
+        usual.level = "warn";
+    }
     // Called as `etcd`, log in JSON by default: programs may read the log, even from a terminal.
-    let format = (program == "etcd").then_some("json");
-    let rotates = given.read("enable-log-rotation", false, value::switch)?;
-    let rotation = given.text("log-rotation-config-json").unwrap_or("{}");
-    logging::start(&Log {
-        level,
-        format: given.text("log-format").or(format),
-        outputs: given.text("log-outputs").unwrap_or(usual.outputs),
-        rotation: rotates.then_some(rotation),
-    })?;
+    usual.format = (program == "etcd").then_some("json");
+    logging::start(&flags::logging::log(given, &usual)?)?;
     keystead_server::abort_on_panic();
     if let Some(path) = &given.file {
         info!(
@@ -110,7 +97,7 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
              ignored if provided"
         );
     }
-    let warnings = tls::warnings(given, &start.config);
+    let warnings = flags::tls::warnings(given, &start.config);
     let warnings = given.warnings.iter().chain(&warnings);
     warnings.for_each(|warning| warn!("{warning}"));
     Ok(start)

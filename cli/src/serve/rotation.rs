@@ -22,7 +22,7 @@ const TIME: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 const COMPRESSED: &str = ".gz";
 const MEGABYTE: u64 = 1 << 20;
 /// etcd's default size, also used for 0.
-const DEFAULT_MEGABYTES: u32 = 100;
+pub const DEFAULT_MEGABYTES: u32 = 100;
 
 /// When to rotate the file, and which old files to keep. The fields have the names of etcd's JSON.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]

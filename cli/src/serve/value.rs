@@ -1,11 +1,32 @@
 //! Parses the values of flags as Go's flag package does, with its error texts. The parsers use it
-//! to check values, and `config.rs` to convert them.
+//! to check values, and the files in `flags/` to convert them.
 
 use std::num::IntErrorKind;
 
 use crate::duration;
-use crate::serve::flags::Kind;
 use crate::serve::url;
+
+/// The type of a flag's value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// Any text.
+    Text,
+    /// Texts separated by commas. A list in the configuration file.
+    List,
+    /// `--flag`, `--flag=true` or `--flag=false`. As in Go's flag package, the value cannot be a
+    /// separate argument.
+    Switch,
+    /// An integer that is not negative.
+    Unsigned,
+    /// An integer.
+    Integer,
+    /// A Go duration such as `100ms` or `1h30m`. Nanoseconds in the configuration file.
+    Duration,
+    /// URLs separated by commas.
+    Urls,
+    /// No value, or anything after `=`.
+    Ignored,
+}
 
 /// Checks that a value has the flag's type.
 ///
@@ -40,6 +61,14 @@ pub fn switch(text: &str) -> Result<bool, String> {
 /// `parse error`, or `value out of range`.
 pub fn unsigned(text: &str) -> Result<u64, String> {
     magnitude(text)
+}
+
+/// Parses an integer like [`unsigned`] that must fit into a `T`.
+///
+/// # Errors
+/// `parse error`, or `value out of range`.
+pub fn count<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
+    T::try_from(unsigned(text)?).map_err(|_| out_of_range())
 }
 
 /// Parses an integer like [`unsigned`], with an optional sign.

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use keystead_tls as tls;
 
+/// The URL at which a member is reached by the others, unless it is given another.
+pub const DEFAULT_PEER_URL: &str = "http://localhost:2380";
+
 /// The options that determine the cluster of a new member.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -72,13 +75,12 @@ pub struct SrvRecords {
     pub nameservers: Vec<SocketAddr>,
 }
 
-#[cfg(test)]
 impl Default for Config {
     /// etcd's defaults.
     fn default() -> Self {
         Self {
             name: "default".into(),
-            advertise_peer_urls: vec!["http://localhost:2380".into()],
+            advertise_peer_urls: vec![DEFAULT_PEER_URL.into()],
             initial_cluster: None,
             discovery: None,
             joins: false,

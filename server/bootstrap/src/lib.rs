@@ -12,7 +12,7 @@ pub mod peer_urls;
 mod plan;
 mod self_signed;
 
-pub use config::{Config, Discovery, Registry, RegistryEndpoint, SrvRecords};
+pub use config::{Config, DEFAULT_PEER_URL, Discovery, Registry, RegistryEndpoint, SrvRecords};
 pub use discovery::{DiscoveryError, RegistryError};
 pub use identify::identify;
 pub use ids::added_member_id;

@@ -63,7 +63,8 @@ pub struct Config {
     pub map_bytes: u64,
     /// The interval of index checkpoints, which make a start fast.
     pub checkpoint_interval: Duration,
-    /// Revisions that one step of physical compaction removes.
+    /// Revisions that one step of physical compaction removes. The default is ten times that of etcd, because a step blocks
+    /// neither writers nor readers here and each step costs a transaction.
     pub compaction_batch: usize,
     /// The pause between these steps.
     pub compaction_pause: Duration,

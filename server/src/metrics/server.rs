@@ -109,7 +109,10 @@ fn identity(member: &LocalMember, families: &mut Families) {
             "CompactHashCheck",
             config.compact_hash_check_interval.is_some(),
         ),
-        ("InitialCorruptCheck", config.initial_corrupt_check),
+        (
+            "InitialCorruptCheck",
+            config.consensus.initial_corrupt_check,
+        ),
         (
             "LeaseCheckpoint",
             config.lease_checkpoint_interval.is_some(),

@@ -52,7 +52,7 @@ impl Lease {
         stream_monitor: Rc<StreamMonitor>,
     ) -> Self {
         let (answer_timeout, limit) = (
-            member.config.election_timeout,
+            member.config.consensus.election_timeout,
             member.config.request_timeout(),
         );
         let renewals = Renewals::new(

@@ -46,7 +46,7 @@ impl StreamMonitor {
     }
 
     async fn monitor(self: Rc<Self>, member: Arc<LocalMember>) {
-        let mut elections = tokio::time::interval(member.config.election_timeout);
+        let mut elections = tokio::time::interval(member.config.consensus.election_timeout);
         elections.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut missed = 0;
         loop {

@@ -18,7 +18,7 @@ use keystead_proto::etcdserverpb::{
 };
 use tempfile::TempDir;
 
-use crate::config::{ListenAddress, Storage};
+use crate::config::ListenAddress;
 use crate::testing::Client;
 use crate::{Config, RunningMember, StartError};
 
@@ -91,10 +91,10 @@ fn config(dir: &TempDir) -> Config {
         listen_client: vec![ListenAddress::Tcp(([127, 0, 0, 1], 0).into()).into()],
         listen_peer: vec![ListenAddress::Tcp(([127, 0, 0, 1], 0).into()).into()],
         shards: 2,
-        storage: Storage {
+        consensus: keystead_raft::Config {
             wal_segment_bytes: 4 << 20,
             unflushed_limit_bytes: 4 << 20,
-            ..Storage::default()
+            ..Config::default().consensus
         },
         ..Config::default()
     }

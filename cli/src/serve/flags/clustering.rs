@@ -1,162 +1,102 @@
-//! The flags about the cluster: how it starts, what its members advertise, and automatic compaction.
+//! The flags about the cluster: how it starts and changes, and what its members advertise.
 
-use super::{Group, Kind, flag, renamed};
+use keystead_server::Config;
+use keystead_server::config::{DEFAULT_CLIENT_URL, DEFAULT_PEER_URL};
 
-pub const CLUSTERING: Group = Group {
-    heading: "Clustering",
-    flags: &[
-        flag(
-            "initial-advertise-peer-urls",
-            Kind::Urls,
-            "http://localhost:2380",
-            "Peer URLs to advertise to the other members",
+use crate::serve::addresses::advertised;
+use crate::serve::flag::{Flag, derived, field, flag, renamed};
+use crate::serve::given::{Given, Refusal};
+use crate::serve::value::Kind;
+
+/// The help shows these before the flags of discovery, which replace the list of members.
+pub const INITIAL_MEMBERS: &[Flag] = &[
+    derived(
+        "initial-advertise-peer-urls",
+        Kind::Urls,
+        |_| DEFAULT_PEER_URL.to_owned(),
+        "Peer URLs to advertise to the other members",
+    ),
+    flag(
+        "initial-cluster",
+        Kind::Text,
+        "<name>=<initial-advertise-peer-urls>",
+        "Members of a new cluster, as name=url, comma-separated",
+    ),
+];
+
+pub const FLAGS: &[Flag] = &[
+    flag(
+        "initial-cluster-state",
+        Kind::Text,
+        "new",
+        "new, or existing to join a running cluster",
+    ),
+    field(
+        "initial-cluster-token",
+        |config| &mut config.cluster_token,
+        "Distinguishes clusters whose members have the same URLs",
+    ),
+    field(
+        "strict-reconfig-check",
+        |config| &mut config.consensus.strict_reconfig_check,
+        "Refuses membership changes that might cost the cluster its quorum",
+    ),
+    renamed(
+        field(
+            "max-learners",
+            |config| &mut config.consensus.max_learners,
+            "Maximum number of learners",
         ),
-        flag(
-            "initial-cluster",
-            Kind::Text,
-            "<name>=<initial-advertise-peer-urls>",
-            "Members of a new cluster, as name=url, comma-separated",
-        ),
-        flag(
-            "discovery-srv",
-            Kind::Text,
-            "",
-            "DNS domain whose SRV records list the members of a new cluster, instead of --initial-cluster",
-        ),
-        flag(
-            "discovery-srv-name",
-            Kind::Text,
-            "",
-            "Service name after etcd-server- in the SRV records",
-        ),
-        flag(
-            "discovery-endpoints",
-            Kind::List,
-            "",
-            "Endpoints of another etcd or Keystead through which the members of a new cluster find each other, instead of --initial-cluster",
-        ),
-        flag(
-            "discovery-token",
-            Kind::Text,
-            "",
-            "Name of the new cluster there, and its --initial-cluster-token. The key /_etcd/registry/TOKEN/_config/size holds the number of members",
-        ),
-        flag(
-            "discovery-user",
-            Kind::Text,
-            "",
-            "User there, as name or name:password",
-        ),
-        flag(
-            "discovery-password",
-            Kind::Text,
-            "",
-            "Password of that user",
-        ),
-        flag(
-            "discovery-cacert",
-            Kind::Text,
-            "",
-            "PEM file with the authorities of those endpoints",
-        ),
-        flag(
-            "discovery-cert",
-            Kind::Text,
-            "",
-            "PEM file with this member's certificate for those endpoints",
-        ),
-        flag(
-            "discovery-key",
-            Kind::Text,
-            "",
-            "PEM file with the private key of that certificate",
-        ),
-        flag(
-            "discovery-insecure-transport",
-            Kind::Switch,
-            "true",
-            "Connects without TLS to endpoints without a scheme, unless another TLS flag of discovery is set",
-        ),
-        flag(
-            "discovery-insecure-skip-tls-verify",
-            Kind::Switch,
-            "false",
-            "Accepts any certificate of those endpoints. Only for tests",
-        ),
-        flag(
-            "discovery-dial-timeout",
-            Kind::Duration,
-            "2s",
-            "Time limit for connecting to an endpoint",
-        ),
-        flag(
-            "discovery-request-timeout",
-            Kind::Duration,
-            "5s",
-            "Time limit of a request to an endpoint",
-        ),
-        flag(
-            "discovery-keepalive-time",
-            Kind::Duration,
-            "2s",
-            "Time between two pings to an endpoint, at least 10s",
-        ),
-        flag(
-            "discovery-keepalive-timeout",
-            Kind::Duration,
-            "6s",
-            "Time limit for the answer to a ping",
-        ),
-        flag(
-            "initial-cluster-state",
-            Kind::Text,
-            "new",
-            "new, or existing to join a running cluster",
-        ),
-        flag(
-            "initial-cluster-token",
-            Kind::Text,
-            "etcd-cluster",
-            "Distinguishes clusters whose members have the same URLs",
-        ),
-        flag(
-            "strict-reconfig-check",
-            Kind::Switch,
-            "true",
-            "Refuses membership changes that might cost the cluster its quorum",
-        ),
-        renamed(
-            flag(
-                "max-learners",
-                Kind::Unsigned,
-                "1",
-                "Maximum number of learners",
-            ),
-            &["experimental-max-learners"],
-        ),
-        flag(
-            "force-new-cluster",
-            Kind::Switch,
-            "false",
-            "Makes this member a new cluster of its own with its data. The other members are removed for good",
-        ),
-        flag(
-            "advertise-client-urls",
-            Kind::Urls,
-            "http://localhost:2379",
-            "Client URLs to advertise to clients",
-        ),
-        flag(
-            "auto-compaction-mode",
-            Kind::Text,
-            "periodic",
-            "periodic or revision",
-        ),
-        flag(
-            "auto-compaction-retention",
-            Kind::Text,
-            "0",
-            "History to keep. Periodic: a number of hours or a duration. Revision: a number of revisions. 0 keeps everything",
-        ),
-    ],
-};
+        &["experimental-max-learners"],
+    ),
+    field(
+        "force-new-cluster",
+        |config| &mut config.consensus.force_new_cluster,
+        "Makes this member a new cluster of its own with its data. The other members are removed for good",
+    ),
+    derived(
+        "advertise-client-urls",
+        Kind::Urls,
+        |_| DEFAULT_CLIENT_URL.to_owned(),
+        "Client URLs to advertise to clients",
+    ),
+];
+
+/// Sets the advertised URLs, and the cluster that a new member starts or joins.
+///
+/// # Errors
+/// etcd's message for a URL that cannot be advertised or is missing, or for an unknown state.
+pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+    config.advertise_peer_urls = advertised(given, "initial-advertise-peer-urls")?;
+    config.advertise_client_urls = advertised(given, "advertise-client-urls")?;
+    config.initial_cluster = initial_cluster(given);
+    config.joins = given.parse("initial-cluster-state", cluster_state)?;
+    let lacks_advertised_urls =
+        given.get("listen-client-urls").is_some() && given.get("advertise-client-urls").is_none();
+    // With a configuration file, etcd uses its default for the missing URLs instead.
+    if lacks_advertised_urls && given.file.is_none() {
+        let sentence =
+            "--advertise-client-urls is required when --listen-client-urls is set explicitly";
+        return Err(Refusal::Invalid(sentence.to_owned()));
+    }
+    Ok(())
+}
+
+/// Returns the list of initial members, if there is one. As in etcd, `--discovery-srv-name` without
+/// `--discovery-srv` gives an empty list.
+fn initial_cluster(given: &Given) -> Option<String> {
+    let listed = given.get("initial-cluster").map(str::to_owned);
+    let without_domain = given.file.is_none()
+        && given.text("discovery-srv").is_none()
+        && given.text("discovery-srv-name").is_some();
+    listed.or_else(|| without_domain.then(String::new))
+}
+
+/// Returns true if the member joins a running cluster.
+fn cluster_state(text: &str) -> Result<bool, String> {
+    match text {
+        "new" => Ok(false),
+        "existing" => Ok(true),
+        _ => Err("invalid value".to_owned()),
+    }
+}

@@ -1,92 +1,83 @@
-//! The feature gates, their older flags, and the settings of single features.
+//! The settings of single features, some of which a gate must turn on.
 
-use super::{Group, Kind, flag, renamed};
+use std::time::Duration;
 
-/// The older flags for four feature gates.
-pub const INITIAL_CORRUPT_CHECK: &str = "experimental-initial-corrupt-check";
-pub const COMPACT_HASH_CHECK: &str = "experimental-compact-hash-check-enabled";
-pub const LEASE_CHECKPOINT: &str = "experimental-enable-lease-checkpoint";
-pub const LEASE_CHECKPOINT_PERSIST: &str = "experimental-enable-lease-checkpoint-persist";
+use keystead_server::Config;
 
-pub const FEATURES: Group = Group {
-    heading: "Features",
-    flags: &[
+use super::gates::Gates;
+use crate::serve::flag::{Flag, derived, field, flag, renamed};
+use crate::serve::given::{Given, Refusal};
+use crate::serve::value::{self, Kind};
+
+/// etcd's lower limit of `--watch-progress-notify-interval`. Shorter intervals are raised to it.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
+pub const FLAGS: &[Flag] = &[
+    renamed(
+        field(
+            "watch-progress-notify-interval",
+            |config| &mut config.watch_progress_interval,
+            "How often an idle watch gets a progress notification, if it asked for them",
+        ),
+        &["experimental-watch-progress-notify-interval"],
+    ),
+    renamed(
+        derived(
+            "compaction-batch-limit",
+            Kind::Integer,
+            |config| config.consensus.compaction_batch.to_string(),
+            "Revisions removed in one step of a compaction",
+        ),
+        &["experimental-compaction-batch-limit"],
+    ),
+    renamed(
+        field(
+            "compaction-sleep-interval",
+            |config| &mut config.consensus.compaction_pause,
+            "Pause between two steps of a compaction",
+        ),
+        &["experimental-compaction-sleep-interval"],
+    ),
+    renamed(
+        field(
+            "corrupt-check-time",
+            |config| &mut config.corrupt_check_interval,
+            "How often the leader compares the data of all members. 0 turns the check off",
+        ),
+        &["experimental-corrupt-check-time"],
+    ),
+    renamed(
         flag(
-            "feature-gates",
-            Kind::Text,
-            "",
-            "etcd's feature gates, as name=true|false, comma-separated. InitialCorruptCheck: a restarted member first \
-             compares its data with the others'. CompactHashCheck: the leader compares the members' data after \
-             compactions. LeaseCheckpoint: a new leader continues long leases with their remaining time",
+            "compact-hash-check-time",
+            Kind::Duration,
+            "1m",
+            "How often the leader compares the hashes that compactions store. Needs the gate CompactHashCheck",
         ),
-        renamed(
-            flag(
-                "watch-progress-notify-interval",
-                Kind::Duration,
-                "10m",
-                "How often an idle watch gets a progress notification, if it asked for them",
-            ),
-            &["experimental-watch-progress-notify-interval"],
-        ),
-        renamed(
-            flag(
-                "compaction-batch-limit",
-                Kind::Integer,
-                "10000",
-                "Revisions removed in one step of a compaction",
-            ),
-            &["experimental-compaction-batch-limit"],
-        ),
-        renamed(
-            flag(
-                "compaction-sleep-interval",
-                Kind::Duration,
-                "10ms",
-                "Pause between two steps of a compaction",
-            ),
-            &["experimental-compaction-sleep-interval"],
-        ),
-        renamed(
-            flag(
-                "corrupt-check-time",
-                Kind::Duration,
-                "0s",
-                "How often the leader compares the data of all members. 0 turns the check off",
-            ),
-            &["experimental-corrupt-check-time"],
-        ),
-        renamed(
-            flag(
-                "compact-hash-check-time",
-                Kind::Duration,
-                "1m",
-                "How often the leader compares the hashes that compactions store. Needs the gate CompactHashCheck",
-            ),
-            &["experimental-compact-hash-check-time"],
-        ),
-        flag(
-            INITIAL_CORRUPT_CHECK,
-            Kind::Switch,
-            "false",
-            "The same as --feature-gates=InitialCorruptCheck=true",
-        ),
-        flag(
-            COMPACT_HASH_CHECK,
-            Kind::Switch,
-            "false",
-            "The same as --feature-gates=CompactHashCheck=true",
-        ),
-        flag(
-            LEASE_CHECKPOINT,
-            Kind::Switch,
-            "false",
-            "The same as --feature-gates=LeaseCheckpoint=true",
-        ),
-        flag(
-            LEASE_CHECKPOINT_PERSIST,
-            Kind::Switch,
-            "false",
-            "The same as --feature-gates=LeaseCheckpointPersist=true. Checkpoints always persist, as in etcd 3.6",
-        ),
-    ],
-};
+        &["experimental-compact-hash-check-time"],
+    ),
+];
+
+/// Sets the corruption checks and the steps of compactions, and bounds the interval of progress
+/// notifications. As in etcd, 0 means the default for the last two.
+///
+/// # Errors
+/// A negative number of revisions, or etcd's message for an interval of 0.
+pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Refusal> {
+    config.consensus.initial_corrupt_check = gates.initial_corrupt_check;
+    let interval = given.parse("compact-hash-check-time", value::duration)?;
+    // The interval must be valid even if the check is off.
+    if interval.is_zero() {
+        let sentence = "--compact-hash-check-time must be >0 (set to 0s)";
+        return Err(sentence.to_owned().into());
+    }
+    config.compact_hash_check_interval = gates.compact_hash_check.then_some(interval);
+    config.watch_progress_interval = match config.watch_progress_interval {
+        Duration::ZERO => Config::default().watch_progress_interval,
+        interval => interval.max(MIN_PROGRESS_INTERVAL),
+    };
+    let batch = given.parse("compaction-batch-limit", value::count)?;
+    if batch > 0 {
+        config.consensus.compaction_batch = batch;
+    }
+    Ok(())
+}

@@ -1,74 +1,103 @@
 //! The flags that etcd does not have.
 
-use super::{Group, Kind, flag};
+use keystead_server::Config;
+
+use super::gates::Gates;
+use crate::serve::flag::{Flag, field, flag};
+use crate::serve::given::{Given, Refusal};
+use crate::serve::value::{self, Kind};
 
 /// Sets the etcd version that the member reports.
 pub const REPORTED_VERSION: &str = "reported-version";
 /// Stops the member when its standard input ends.
 pub const STOP_WITH_STDIN: &str = "stop-with-stdin";
 
-pub const KEYSTEAD: Group = Group {
-    heading: "Keystead's own",
-    flags: &[
-        flag(
-            REPORTED_VERSION,
-            Kind::Text,
-            keystead_server::REPORTED_VERSION,
-            "The etcd version that this member reports",
-        ),
-        flag(
-            STOP_WITH_STDIN,
-            Kind::Switch,
-            "false",
-            "Stops the member when its standard input ends, so that it does not outlive the program that started it",
-        ),
-        flag(
-            "shards",
-            Kind::Unsigned,
-            "0",
-            "Number of network threads. 0 means one per CPU core",
-        ),
-        flag(
-            "wal-segment-bytes",
-            Kind::Unsigned,
-            "67108864",
-            "Largest size of a segment of the write-ahead log. The first segments are smaller",
-        ),
-        flag(
-            "ring-bytes",
-            Kind::Unsigned,
-            "33554432",
-            "Bytes of recent history to keep in memory for watches and reads",
-        ),
-        flag(
-            "flush-interval",
-            Kind::Duration,
-            "1s",
-            "Longest time until applied writes are flushed to the store's file",
-        ),
-        flag(
-            "flush-bytes",
-            Kind::Unsigned,
-            "8388608",
-            "Bytes of applied writes that cause a flush to the store's file",
-        ),
-        flag(
-            "unflushed-limit-bytes",
-            Kind::Unsigned,
-            "67108864",
-            "Bytes of applied writes that may wait for a flush. Up to twice as much disk space is reserved",
-        ),
-        flag(
-            "checkpoint-interval",
-            Kind::Duration,
-            "10m",
-            "How often to save the key index, for a fast restart",
-        ),
-        flag(
-            "lease-checkpoint-interval",
-            Kind::Duration,
-            "5m",
-            "How often to save the remaining time of a lease for the next leader. Needs the gate LeaseCheckpoint",
-        ),
-    ],
-};
+pub const FLAGS: &[Flag] = &[
+    field(
+        REPORTED_VERSION,
+        |config| &mut config.reported_version,
+        "The etcd version that this member reports",
+    ),
+    flag(
+        STOP_WITH_STDIN,
+        Kind::Switch,
+        "false",
+        "Stops the member when its standard input ends, so that it does not outlive the program that started it",
+    ),
+    field(
+        "shards",
+        |config| &mut config.shards,
+        "Number of network threads. 0 means one per CPU core",
+    ),
+    field(
+        "wal-segment-bytes",
+        |config| &mut config.consensus.wal_segment_bytes,
+        "Largest size of a segment of the write-ahead log. The first segments are smaller",
+    ),
+    field(
+        "ring-bytes",
+        |config| &mut config.consensus.ring_bytes,
+        "Bytes of recent history to keep in memory for watches and reads",
+    ),
+    field(
+        "flush-interval",
+        |config| &mut config.consensus.flush_interval,
+        "Longest time until applied writes are flushed to the store's file",
+    ),
+    field(
+        "flush-bytes",
+        |config| &mut config.consensus.flush_bytes,
+        "Bytes of applied writes that cause a flush to the store's file",
+    ),
+    field(
+        "unflushed-limit-bytes",
+        |config| &mut config.consensus.unflushed_limit_bytes,
+        "Bytes of applied writes that may wait for a flush. Up to twice as much disk space is reserved",
+    ),
+    field(
+        "checkpoint-interval",
+        |config| &mut config.consensus.checkpoint_interval,
+        "How often to save the key index, for a fast restart",
+    ),
+    flag(
+        "lease-checkpoint-interval",
+        Kind::Duration,
+        "5m",
+        "How often to save the remaining time of a lease for the next leader. Needs the gate LeaseCheckpoint",
+    ),
+];
+
+/// Sets the checkpoints of leases, and checks the other flags.
+///
+/// # Errors
+/// A message that names the flag and says what it must be.
+pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Refusal> {
+    let interval = given.parse("lease-checkpoint-interval", value::duration)?;
+    // The interval must be valid even if checkpoints are off.
+    if interval.is_zero() {
+        let sentence = "--lease-checkpoint-interval must be >0 (set to 0s)";
+        return Err(sentence.to_owned().into());
+    }
+    config.lease_checkpoint_interval = gates.lease_checkpoint.then_some(interval);
+    check_version(&config.reported_version)?;
+    let limit_bytes = config.consensus.unflushed_limit_bytes;
+    let flush_bytes = config.consensus.flush_bytes;
+    if limit_bytes < flush_bytes {
+        return Err(Refusal::Invalid(format!(
+            "--unflushed-limit-bytes[{limit_bytes}] should be at least --flush-bytes[{flush_bytes}], or no flush would ever start"
+        )));
+    }
+    Ok(())
+}
+
+/// The version must have three numbers, because kube-apiserver parses it.
+fn check_version(version: &str) -> Result<(), String> {
+    let numbers: Vec<_> = version.split('.').map(str::parse::<u32>).collect();
+    if numbers.len() == 3 && numbers.iter().all(Result::is_ok) {
+        Ok(())
+    } else {
+        Err(format!(
+            "--reported-version {version:?} is not of the form 3.6.0"
+        ))
+    }
+}

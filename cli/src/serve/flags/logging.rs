@@ -1,63 +1,89 @@
 //! The flags about the log, and about the metrics and warnings for slow requests.
 
-use super::{Group, Kind, flag, renamed};
+use keystead_server::Config;
 
-pub const LOGGING: Group = Group {
-    heading: "Logging",
-    flags: &[
-        flag(
-            "log-level",
-            Kind::Text,
-            "info",
-            "debug, info, warn, error, panic or fatal",
+use crate::serve::flag::{Flag, derived, field, flag, renamed};
+use crate::serve::given::{Given, Refusal};
+use crate::serve::logging::Log;
+use crate::serve::rotation::DEFAULT_MEGABYTES;
+use crate::serve::value::Kind;
+
+pub const FLAGS: &[Flag] = &[
+    derived(
+        "log-level",
+        Kind::Text,
+        |_| Log::default().level.to_owned(),
+        "debug, info, warn, error, panic or fatal",
+    ),
+    flag(
+        "log-format",
+        Kind::Text,
+        "json, or console on a terminal",
+        "json or console",
+    ),
+    derived(
+        "log-outputs",
+        Kind::List,
+        |_| Log::default().outputs.to_owned(),
+        "default, stderr, stdout, systemd/journal or file paths, comma-separated",
+    ),
+    flag(
+        "enable-log-rotation",
+        Kind::Switch,
+        "false",
+        "Begins a new log file when the one among --log-outputs is full",
+    ),
+    derived(
+        "log-rotation-config-json",
+        Kind::Text,
+        |_| default_rotation(),
+        "How large a log file gets in MB, how many days and how many old ones are kept (0 is all)",
+    ),
+    flag(
+        "metrics",
+        Kind::Text,
+        "basic",
+        "basic, or extensive to tell in /metrics how long calls take, too",
+    ),
+    renamed(
+        field(
+            "warning-apply-duration",
+            |config| &mut config.warn_after.apply,
+            "Warns of log entries and reads that take longer",
         ),
-        flag(
-            "log-format",
-            Kind::Text,
-            "json, or console on a terminal",
-            "json or console",
+        &["experimental-warning-apply-duration"],
+    ),
+    renamed(
+        field(
+            "warning-unary-request-duration",
+            |config| &mut config.warn_after.unary,
+            "Warns of requests that take longer",
         ),
-        flag(
-            "log-outputs",
-            Kind::List,
-            "default",
-            "default, stderr, stdout, systemd/journal or file paths, comma-separated",
-        ),
-        flag(
-            "enable-log-rotation",
-            Kind::Switch,
-            "false",
-            "Begins a new log file when the one among --log-outputs is full",
-        ),
-        flag(
-            "log-rotation-config-json",
-            Kind::Text,
-            "{\"maxsize\": 100, \"maxage\": 0, \"maxbackups\": 0, \"localtime\": false, \"compress\": false}",
-            "How large a log file gets in MB, how many days and how many old ones are kept (0 is all)",
-        ),
-        flag(
-            "metrics",
-            Kind::Text,
-            "basic",
-            "basic, or extensive to tell in /metrics how long calls take, too",
-        ),
-        renamed(
-            flag(
-                "warning-apply-duration",
-                Kind::Duration,
-                "100ms",
-                "Warns of log entries and reads that take longer",
-            ),
-            &["experimental-warning-apply-duration"],
-        ),
-        renamed(
-            flag(
-                "warning-unary-request-duration",
-                Kind::Duration,
-                "300ms",
-                "Warns of requests that take longer",
-            ),
-            &["experimental-warning-unary-request-duration"],
-        ),
-    ],
-};
+        &["experimental-warning-unary-request-duration"],
+    ),
+];
+
+fn default_rotation() -> String {
+    format!(
+        r#"{{"maxsize": {DEFAULT_MEGABYTES}, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}}"#
+    )
+}
+
+/// Sets the extent of the metrics. As in etcd, any value but `extensive` means `basic`.
+pub fn apply(given: &Given, config: &mut Config) {
+    config.extensive_metrics = given.get("metrics") == Some("extensive");
+}
+
+/// Returns the options of the log. `usual` has those that no flag sets.
+///
+/// # Errors
+/// `--enable-log-rotation` is not a boolean.
+pub fn log<'a>(given: &'a Given, usual: &Log<'a>) -> Result<Log<'a>, Refusal> {
+    let rotation = given.text("log-rotation-config-json").unwrap_or("{}");
+    Ok(Log {
+        level: given.text("log-level").unwrap_or(usual.level),
+        format: given.text("log-format").or(usual.format),
+        outputs: given.text("log-outputs").unwrap_or(usual.outputs),
+        rotation: given.switch("enable-log-rotation")?.then_some(rotation),
+    })
+}

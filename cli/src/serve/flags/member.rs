@@ -1,113 +1,179 @@
 //! The flags of one member: its name, directories, listen URLs and limits.
 
-use super::{Group, Kind, flag};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use keystead_server::Config;
+use keystead_server::config::{
+    DEFAULT_CLIENT_URL, DEFAULT_PEER_URL, DEFAULT_QUOTA_BYTES, Keepalive,
+};
+
+use crate::serve::addresses::{listened, urls};
+use crate::serve::flag::{Flag, derived, field, flag};
+use crate::serve::given::{Given, Refusal};
+use crate::serve::value::{self, Kind};
 
 /// Prints the version instead of starting a member.
 pub const VERSION: &str = "version";
 /// Names a configuration file that replaces all other flags.
 pub const CONFIG_FILE: &str = "config-file";
 
-pub const MEMBER: Group = Group {
-    heading: "Member",
-    flags: &[
-        flag(VERSION, Kind::Switch, "", "Prints the version and exits"),
-        flag(
-            CONFIG_FILE,
-            Kind::Text,
-            "",
-            "YAML file with the configuration. Other flags and variables are then ignored",
-        ),
-        flag("name", Kind::Text, "default", "Name of this member"),
-        flag("data-dir", Kind::Text, "<name>.keystead", "Data directory"),
-        flag(
-            "wal-dir",
-            Kind::Text,
-            "<data-dir>/member/wal",
-            "Directory of the write-ahead log, for example on a disk of its own",
-        ),
-        flag(
-            "listen-client-urls",
-            Kind::Urls,
-            "http://localhost:2379",
-            "URLs to listen on for clients, comma-separated. unix://NAME is a Unix socket",
-        ),
-        flag(
-            "socket-reuse-port",
-            Kind::Switch,
-            "false",
-            "Lets other processes listen on the same ports",
-        ),
-        flag(
-            "listen-client-http-urls",
-            Kind::Urls,
-            "",
-            "URLs to listen on for clients over HTTP alone; those of --listen-client-urls take gRPC alone then",
-        ),
-        flag(
-            "listen-peer-urls",
-            Kind::Urls,
-            "http://localhost:2380",
-            "URLs to listen on for other members, comma-separated",
-        ),
-        flag(
-            "heartbeat-interval",
-            Kind::Unsigned,
-            "100",
-            "Milliseconds between heartbeats",
-        ),
-        flag(
-            "election-timeout",
-            Kind::Unsigned,
-            "1000",
-            "Milliseconds without a leader before an election",
-        ),
-        flag(
-            "quota-backend-bytes",
-            Kind::Integer,
-            "0",
-            "Data size in bytes at which the alarm NOSPACE is raised. 0 is 2 GiB, a negative number is no limit",
-        ),
-        flag(
-            "max-txn-ops",
-            Kind::Unsigned,
-            "128",
-            "Maximum number of operations in a transaction",
-        ),
-        flag(
-            "max-request-bytes",
-            Kind::Unsigned,
-            "1572864",
-            "Maximum size of a request in bytes",
-        ),
-        flag(
-            "max-concurrent-streams",
-            Kind::Unsigned,
-            "4294967295",
-            "Maximum number of concurrent streams on a connection",
-        ),
-        flag(
-            "grpc-keepalive-min-time",
-            Kind::Duration,
-            "5s",
-            "Shortest time between two pings of a client. Clients that ping more often are disconnected",
-        ),
-        flag(
-            "grpc-keepalive-interval",
-            Kind::Duration,
-            "2h",
-            "Interval of pings on an idle connection",
-        ),
-        flag(
-            "grpc-keepalive-timeout",
-            Kind::Duration,
-            "20s",
-            "Time limit for the answer to a ping. Then the connection is closed",
-        ),
-        flag(
-            "enable-grpc-gateway",
-            Kind::Switch,
-            "true",
-            "Serves the gRPC services as JSON under /v3/",
-        ),
-    ],
-};
+/// etcd's upper limit of `--election-timeout`.
+const MAX_ELECTION_MS: u64 = 50_000;
+
+pub const FLAGS: &[Flag] = &[
+    flag(VERSION, Kind::Switch, "", "Prints the version and exits"),
+    flag(
+        CONFIG_FILE,
+        Kind::Text,
+        "",
+        "YAML file with the configuration. Other flags and variables are then ignored",
+    ),
+    field("name", |config| &mut config.name, "Name of this member"),
+    flag("data-dir", Kind::Text, "<name>.keystead", "Data directory"),
+    flag(
+        "wal-dir",
+        Kind::Text,
+        "<data-dir>/member/wal",
+        "Directory of the write-ahead log, for example on a disk of its own",
+    ),
+    derived(
+        "listen-client-urls",
+        Kind::Urls,
+        |_| DEFAULT_CLIENT_URL.to_owned(),
+        "URLs to listen on for clients, comma-separated. unix://NAME is a Unix socket",
+    ),
+    field(
+        "socket-reuse-port",
+        |config| &mut config.share_ports,
+        "Lets other processes listen on the same ports",
+    ),
+    flag(
+        "listen-client-http-urls",
+        Kind::Urls,
+        "",
+        "URLs to listen on for clients over HTTP alone; those of --listen-client-urls take gRPC alone then",
+    ),
+    derived(
+        "listen-peer-urls",
+        Kind::Urls,
+        |_| DEFAULT_PEER_URL.to_owned(),
+        "URLs to listen on for other members, comma-separated",
+    ),
+    derived(
+        "heartbeat-interval",
+        Kind::Unsigned,
+        |config| config.consensus.heartbeat.as_millis().to_string(),
+        "Milliseconds between heartbeats",
+    ),
+    derived(
+        "election-timeout",
+        Kind::Unsigned,
+        |config| config.consensus.election_timeout.as_millis().to_string(),
+        "Milliseconds without a leader before an election",
+    ),
+    flag(
+        "quota-backend-bytes",
+        Kind::Integer,
+        "0",
+        "Data size in bytes at which the alarm NOSPACE is raised. 0 is 2 GiB, a negative number is no limit",
+    ),
+    field(
+        "max-txn-ops",
+        |config| &mut config.max_txn_ops,
+        "Maximum number of operations in a transaction",
+    ),
+    field(
+        "max-request-bytes",
+        |config| &mut config.max_request_bytes,
+        "Maximum size of a request in bytes",
+    ),
+    field(
+        "max-concurrent-streams",
+        |config| &mut config.max_concurrent_streams,
+        "Maximum number of concurrent streams on a connection",
+    ),
+    field(
+        "grpc-keepalive-min-time",
+        |config| &mut config.keepalive.min_time,
+        "Shortest time between two pings of a client. Clients that ping more often are disconnected",
+    ),
+    field(
+        "grpc-keepalive-interval",
+        |config| &mut config.keepalive.interval,
+        "Interval of pings on an idle connection",
+    ),
+    field(
+        "grpc-keepalive-timeout",
+        |config| &mut config.keepalive.timeout,
+        "Time limit for the answer to a ping. Then the connection is closed",
+    ),
+    field(
+        "enable-grpc-gateway",
+        |config| &mut config.grpc_gateway,
+        "Serves the gRPC services as JSON under /v3/",
+    ),
+];
+
+/// Sets the directories, the listeners, the times of elections and the quota. The default data
+/// directory is `<name>.<suffix>`.
+///
+/// # Errors
+/// etcd's message for a URL that cannot be listened on, or for times that do not fit each other.
+pub fn apply(given: &Given, suffix: &str, config: &mut Config) -> Result<(), Refusal> {
+    let named = || format!("{}.{suffix}", config.name).into();
+    config.data_dir = given.text("data-dir").map_or_else(named, PathBuf::from);
+    config.wal_dir = given.text("wal-dir").map(PathBuf::from);
+    listen(given, config)?;
+    let heartbeat_ms = given.parse("heartbeat-interval", value::unsigned)?;
+    let election_ms = given.parse("election-timeout", value::unsigned)?;
+    check_times(heartbeat_ms, election_ms)?;
+    config.consensus.heartbeat = Duration::from_millis(heartbeat_ms);
+    config.consensus.election_timeout = Duration::from_millis(election_ms);
+    config.quota_bytes = match given.parse("quota-backend-bytes", value::integer)? {
+        0 => Some(DEFAULT_QUOTA_BYTES),
+        bytes => Some(bytes).filter(|bytes| *bytes > 0),
+    };
+    // As in etcd, if either value is 0, gRPC's defaults apply to both.
+    if config.keepalive.interval.is_zero() || config.keepalive.timeout.is_zero() {
+        config.keepalive = Keepalive {
+            min_time: config.keepalive.min_time,
+            ..Keepalive::default()
+        };
+    }
+    Ok(())
+}
+
+fn listen(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+    let clients = urls(given, "listen-client-urls")?;
+    let http = urls(given, "listen-client-http-urls")?;
+    if let Some(both) = http.iter().find(|url| clients.contains(url)) {
+        return Err(Refusal::Invalid(format!(
+            "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {both}"
+        )));
+    }
+    config.listen_peer = listened(&urls(given, "listen-peer-urls")?)?;
+    config.listen_client = listened(&clients)?;
+    config.listen_client_http = listened(&http)?;
+    Ok(())
+}
+
+fn check_times(heartbeat_ms: u64, election_ms: u64) -> Result<(), String> {
+    if heartbeat_ms == 0 {
+        return Err("--heartbeat-interval must be >0 (set to 0ms)".to_owned());
+    }
+    if election_ms == 0 {
+        return Err("--election-timeout must be >0 (set to 0ms)".to_owned());
+    }
+    if heartbeat_ms.saturating_mul(5) > election_ms {
+        return Err(format!(
+            "--election-timeout[{election_ms}ms] should be at least as 5 times as --heartbeat-interval[{heartbeat_ms}ms]"
+        ));
+    }
+    if election_ms > MAX_ELECTION_MS {
+        return Err(format!(
+            "--election-timeout[{election_ms}ms] is too long, and should be set less than {MAX_ELECTION_MS}ms"
+        ));
+    }
+    Ok(())
+}

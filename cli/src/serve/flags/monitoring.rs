@@ -1,60 +1,98 @@
-//! The flags for ports that serve only health and metrics, and for traces.
+//! The flags for ports that serve only health and metrics, and for OpenTelemetry traces.
 
-use super::{Group, Kind, flag, renamed};
+use keystead_server::Config;
+use keystead_server::config::Traces;
 
-pub const MONITORING: Group = Group {
-    heading: "Monitoring",
-    flags: &[
+use crate::serve::addresses::{listened, urls};
+use crate::serve::flag::{Flag, flag, renamed};
+use crate::serve::given::{Given, Refusal};
+use crate::serve::value::{self, Kind};
+
+const MILLION: i64 = 1_000_000;
+
+pub const FLAGS: &[Flag] = &[
+    flag(
+        "listen-metrics-urls",
+        Kind::Urls,
+        "",
+        "URLs to listen on for health and metrics alone, comma-separated",
+    ),
+    renamed(
         flag(
-            "listen-metrics-urls",
-            Kind::Urls,
+            "enable-distributed-tracing",
+            Kind::Switch,
+            "false",
+            "Sends OpenTelemetry traces of gRPC calls to a collector",
+        ),
+        &["experimental-enable-distributed-tracing"],
+    ),
+    renamed(
+        flag(
+            "distributed-tracing-address",
+            Kind::Text,
+            "localhost:4317",
+            "Host and port of the collector, which takes OTLP over gRPC",
+        ),
+        &["experimental-distributed-tracing-address"],
+    ),
+    renamed(
+        flag(
+            "distributed-tracing-service-name",
+            Kind::Text,
+            "etcd",
+            "The name of this service in traces",
+        ),
+        &["experimental-distributed-tracing-service-name"],
+    ),
+    renamed(
+        flag(
+            "distributed-tracing-instance-id",
+            Kind::Text,
             "",
-            "URLs to listen on for health and metrics alone, comma-separated",
+            "The unique id of this member in traces",
         ),
-        renamed(
-            flag(
-                "enable-distributed-tracing",
-                Kind::Switch,
-                "false",
-                "Sends OpenTelemetry traces of gRPC calls to a collector",
-            ),
-            &["experimental-enable-distributed-tracing"],
+        &["experimental-distributed-tracing-instance-id"],
+    ),
+    renamed(
+        flag(
+            "distributed-tracing-sampling-rate",
+            Kind::Integer,
+            "0",
+            "How many of a million calls are traced",
         ),
-        renamed(
-            flag(
-                "distributed-tracing-address",
-                Kind::Text,
-                "localhost:4317",
-                "Host and port of the collector, which takes OTLP over gRPC",
-            ),
-            &["experimental-distributed-tracing-address"],
-        ),
-        renamed(
-            flag(
-                "distributed-tracing-service-name",
-                Kind::Text,
-                "etcd",
-                "The name of this service in traces",
-            ),
-            &["experimental-distributed-tracing-service-name"],
-        ),
-        renamed(
-            flag(
-                "distributed-tracing-instance-id",
-                Kind::Text,
-                "",
-                "The unique id of this member in traces",
-            ),
-            &["experimental-distributed-tracing-instance-id"],
-        ),
-        renamed(
-            flag(
-                "distributed-tracing-sampling-rate",
-                Kind::Integer,
-                "0",
-                "How many of a million calls are traced",
-            ),
-            &["experimental-distributed-tracing-sampling-rate"],
-        ),
-    ],
-};
+        &["experimental-distributed-tracing-sampling-rate"],
+    ),
+];
+
+/// Sets the listeners for metrics, and where to send traces.
+///
+/// # Errors
+/// A URL cannot be listened on, or the sampling rate is not between 0 and a million.
+pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+    config.listen_metrics = listened(&urls(given, "listen-metrics-urls")?)?;
+    config.traces = traces(given)?;
+    Ok(())
+}
+
+fn traces(given: &Given) -> Result<Option<Traces>, Refusal> {
+    let rate = given.parse("distributed-tracing-sampling-rate", value::integer)?;
+    if !given.switch("enable-distributed-tracing")? {
+        return Ok(None);
+    }
+    let samples_per_million = match rate {
+        0..=MILLION => rate as u32,
+        ..0 => return Err("tracing sampling rate must be positive".to_owned().into()),
+        _ => {
+            let sentence = format!("tracing sampling rate must be less than {MILLION}");
+            return Err(sentence.into());
+        }
+    };
+    Ok(Some(Traces {
+        collector: given.text_or_default("distributed-tracing-address"),
+        service_name: given.text_or_default("distributed-tracing-service-name"),
+        instance_id: given
+            .text("distributed-tracing-instance-id")
+            .map(str::to_owned),
+        samples_per_million,
+    }))
+}

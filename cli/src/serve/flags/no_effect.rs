@@ -1,20 +1,7 @@
 //! The flags of etcd that are accepted but have no effect. Deployments often set them.
 
-use super::Kind;
-
-/// A flag without effect.
-pub struct NoEffect {
-    /// The name without dashes.
-    pub name: &'static str,
-    /// The type of its value.
-    pub kind: Kind,
-    /// Why Keystead does not need the flag. The log shows this if the flag is set.
-    pub why: &'static str,
-}
-
-const fn no_effect(name: &'static str, kind: Kind, why: &'static str) -> NoEffect {
-    NoEffect { name, kind, why }
-}
+use crate::serve::flag::{Flag, no_effect};
+use crate::serve::value::Kind;
 
 const NO_BBOLT: &str = "the store is not bbolt";
 const NO_WAL_COUNT: &str =
@@ -28,7 +15,7 @@ const DEFRAG_DOES_NOT_BLOCK: &str =
     "defragmentation does not block requests, so it need not run at the start";
 const NO_MLOCK: &str = "memory is not locked, because the data is read through the page cache";
 
-pub const NO_EFFECT: &[NoEffect] = &[
+pub const FLAGS: &[Flag] = &[
     no_effect("snapshot-count", Kind::Unsigned, NO_WAL_COUNT),
     no_effect("snapshot-catchup-entries", Kind::Unsigned, NO_WAL_COUNT),
     no_effect(

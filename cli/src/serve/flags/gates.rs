@@ -1,11 +1,54 @@
 //! `--feature-gates`: etcd's switches for new features. Gates for features that are missing here
 //! cannot be turned on.
 
+use crate::serve::flag::{Flag, flag};
 use crate::serve::given::{Given, Refusal};
-use crate::serve::{flags, value};
+use crate::serve::value::{self, Kind};
 
 /// The name of the flag.
 const FLAG: &str = "feature-gates";
+
+/// The older flags for four feature gates.
+const INITIAL_CORRUPT_CHECK: &str = "experimental-initial-corrupt-check";
+const COMPACT_HASH_CHECK: &str = "experimental-compact-hash-check-enabled";
+const LEASE_CHECKPOINT: &str = "experimental-enable-lease-checkpoint";
+const LEASE_CHECKPOINT_PERSIST: &str = "experimental-enable-lease-checkpoint-persist";
+
+pub const FLAGS: &[Flag] = &[flag(
+    FLAG,
+    Kind::Text,
+    "",
+    "etcd's feature gates, as name=true|false, comma-separated. InitialCorruptCheck: a restarted member first \
+         compares its data with the others'. CompactHashCheck: the leader compares the members' data after \
+         compactions. LeaseCheckpoint: a new leader continues long leases with their remaining time",
+)];
+
+pub const OLDER_FLAGS: &[Flag] = &[
+    flag(
+        INITIAL_CORRUPT_CHECK,
+        Kind::Switch,
+        "false",
+        "The same as --feature-gates=InitialCorruptCheck=true",
+    ),
+    flag(
+        COMPACT_HASH_CHECK,
+        Kind::Switch,
+        "false",
+        "The same as --feature-gates=CompactHashCheck=true",
+    ),
+    flag(
+        LEASE_CHECKPOINT,
+        Kind::Switch,
+        "false",
+        "The same as --feature-gates=LeaseCheckpoint=true",
+    ),
+    flag(
+        LEASE_CHECKPOINT_PERSIST,
+        Kind::Switch,
+        "false",
+        "The same as --feature-gates=LeaseCheckpointPersist=true. Checkpoints always persist, as in etcd 3.6",
+    ),
+];
 
 /// Turns on all of etcd's alpha features, except those that the flag also names.
 const ALL_ALPHA: &str = "AllAlpha";
@@ -15,7 +58,7 @@ const GATES: &[Gate] = &[
     gate(ALL_ALPHA, Opens::Nothing),
     gate("AllBeta", Opens::Nothing),
     Gate {
-        older_flag: Some(flags::COMPACT_HASH_CHECK),
+        older_flag: Some(COMPACT_HASH_CHECK),
         ..gate(
             "CompactHashCheck",
             Opens::Alpha(|gates| &mut gates.compact_hash_check),
@@ -23,21 +66,21 @@ const GATES: &[Gate] = &[
     },
     gate("FastLeaseKeepAlive", Opens::Nothing),
     Gate {
-        older_flag: Some(flags::INITIAL_CORRUPT_CHECK),
+        older_flag: Some(INITIAL_CORRUPT_CHECK),
         ..gate(
             "InitialCorruptCheck",
             Opens::Alpha(|gates| &mut gates.initial_corrupt_check),
         )
     },
     Gate {
-        older_flag: Some(flags::LEASE_CHECKPOINT),
+        older_flag: Some(LEASE_CHECKPOINT),
         ..gate(
             "LeaseCheckpoint",
             Opens::Alpha(|gates| &mut gates.lease_checkpoint),
         )
     },
     Gate {
-        older_flag: Some(flags::LEASE_CHECKPOINT_PERSIST),
+        older_flag: Some(LEASE_CHECKPOINT_PERSIST),
         ..gate(
             "LeaseCheckpointPersist",
             Opens::Alpha(|gates| &mut gates.lease_checkpoint_persist),
@@ -92,7 +135,7 @@ pub struct Gates {
 /// # Errors
 /// etcd's messages, or a gate for a missing feature.
 pub fn of(given: &Given) -> Result<Gates, Refusal> {
-    let mut gates = given.read(FLAG, Gates::default(), read)?;
+    let mut gates = given.parse(FLAG, read)?;
     let text = given.get(FLAG).unwrap_or_default();
     for Gate {
         name: gate,
@@ -106,7 +149,7 @@ pub fn of(given: &Given) -> Result<Gates, Refusal> {
         if given.get(name).is_none() {
             continue;
         }
-        let older = given.read(name, false, value::switch)?;
+        let older = given.switch(name)?;
         let on = field(&mut gates);
         if text.contains(gate) {
             return Err(format!(

@@ -1,4 +1,4 @@
-//! Reads the TLS flags for clients and for members, with etcd's checks and messages.
+//! The TLS flags for clients and for members, with etcd's checks and messages.
 
 use std::path::{Path, PathBuf};
 
@@ -6,9 +6,167 @@ use keystead_server::config::Encryption;
 use keystead_server::tls::{Allowed, CipherSuite, KeyPair, Protocols, Settings, Version};
 use keystead_server::{Config, SelfSigned};
 
+use crate::serve::addresses::urls;
+use crate::serve::flag::{Flag, derived, flag, renamed};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::url::Url;
-use crate::serve::value;
+use crate::serve::value::{self, Kind};
+
+pub const FLAGS: &[Flag] = &[
+    flag(
+        "cert-file",
+        Kind::Text,
+        "",
+        "PEM file with the server's certificate for clients. All files of this group are read again when they change",
+    ),
+    flag(
+        "key-file",
+        Kind::Text,
+        "",
+        "PEM file with the private key of that certificate",
+    ),
+    flag(
+        "trusted-ca-file",
+        Kind::Text,
+        "",
+        "PEM file with the authorities that may issue certificates for clients. If set, every client must have a certificate",
+    ),
+    flag(
+        "client-cert-auth",
+        Kind::Switch,
+        "false",
+        "Requires a certificate from every client. Its common name is the user of calls without a token",
+    ),
+    flag(
+        "client-crl-file",
+        Kind::Text,
+        "",
+        "File with the revoked certificates of clients",
+    ),
+    flag(
+        "client-cert-allowed-hostname",
+        Kind::List,
+        "",
+        "Accepts only clients whose certificate is for one of these hosts",
+    ),
+    flag(
+        "client-cert-allowed-cn",
+        Kind::List,
+        "",
+        "Accepts only clients whose certificate has one of these common names. etcd has this setting only in its configuration file",
+    ),
+    flag(
+        "client-cert-file",
+        Kind::Text,
+        "",
+        "Accepted for compatibility. Not used, because a member opens no TLS connection to itself",
+    ),
+    flag(
+        "client-key-file",
+        Kind::Text,
+        "",
+        "Accepted for compatibility, like --client-cert-file",
+    ),
+    flag(
+        "auto-tls",
+        Kind::Switch,
+        "false",
+        "Creates a self-signed certificate for clients if --cert-file is not set",
+    ),
+    flag(
+        "peer-cert-file",
+        Kind::Text,
+        "",
+        "PEM file with this member's certificate for other members",
+    ),
+    flag(
+        "peer-key-file",
+        Kind::Text,
+        "",
+        "PEM file with the private key of that certificate",
+    ),
+    flag(
+        "peer-trusted-ca-file",
+        Kind::Text,
+        "",
+        "PEM file with the authorities that may issue certificates for members. If set, every member must have a certificate",
+    ),
+    flag(
+        "peer-client-cert-auth",
+        Kind::Switch,
+        "false",
+        "Requires a certificate from every member that connects",
+    ),
+    flag(
+        "peer-client-cert-file",
+        Kind::Text,
+        "",
+        "PEM file with the certificate for connections that this member opens. Default: --peer-cert-file",
+    ),
+    flag(
+        "peer-client-key-file",
+        Kind::Text,
+        "",
+        "PEM file with the private key of that certificate",
+    ),
+    flag(
+        "peer-crl-file",
+        Kind::Text,
+        "",
+        "File with the revoked certificates of members",
+    ),
+    flag(
+        "peer-cert-allowed-cn",
+        Kind::List,
+        "",
+        "Accepts only members whose certificate has one of these common names",
+    ),
+    flag(
+        "peer-cert-allowed-hostname",
+        Kind::List,
+        "",
+        "Accepts only members whose certificate is for one of these hosts",
+    ),
+    renamed(
+        flag(
+            "peer-skip-client-san-verification",
+            Kind::Switch,
+            "false",
+            "Accepts a member whose certificate does not contain the address that it connects from",
+        ),
+        &["experimental-peer-skip-client-san-verification"],
+    ),
+    flag(
+        "peer-auto-tls",
+        Kind::Switch,
+        "false",
+        "Creates a self-signed certificate for members if --peer-cert-file is not set. Members then accept any certificate",
+    ),
+    flag(
+        "self-signed-cert-validity",
+        Kind::Unsigned,
+        "1",
+        "Validity in years of the certificates that --auto-tls and --peer-auto-tls create",
+    ),
+    flag(
+        "cipher-suites",
+        Kind::List,
+        "",
+        "Cipher suites for TLS 1.2, with Go's names, separated by commas",
+    ),
+    derived(
+        "tls-min-version",
+        Kind::Text,
+        |_| Protocols::default().min.to_string(),
+        "Oldest TLS version that is accepted: TLS1.2 or TLS1.3",
+    ),
+    derived(
+        "tls-max-version",
+        Kind::Text,
+        |_| Protocols::default().max.to_string(),
+        "Newest TLS version that is accepted",
+    ),
+];
 
 /// The names of the flags for connections with clients, or for those between members.
 struct Side {
@@ -54,34 +212,26 @@ const PEERS: Side = Side {
     directory: "fixtures/peer",
 };
 
-/// The TLS settings for clients and for members.
-pub struct Certificates {
-    /// For connections with clients.
-    pub client: Option<Settings>,
-    /// Whether the common name in a client's certificate is its user name.
-    pub users_from_certificates: bool,
-    /// For connections between members.
-    pub peer: Option<Settings>,
-    /// The certificates that the member must create before it uses them.
-    pub generated: Vec<SelfSigned>,
-}
-
-/// Reads the TLS settings for clients and for members. Generated certificates are stored in `data_dir`.
+/// Sets the TLS settings for clients and for members. Generated certificates are stored in the data
+/// directory, which must be set.
 ///
 /// # Errors
 /// etcd's message for flags that cannot be combined.
-pub fn certificates(
-    given: &Given,
-    data_dir: &Path,
-    listen_client: &[Url],
-    listen_peer: &[Url],
-) -> Result<Certificates, Refusal> {
+pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+    let data_dir = &config.data_dir;
+    let listen_peer = &urls(given, "listen-peer-urls")?;
+    let listen_client = &[
+        urls(given, "listen-client-urls")?,
+        urls(given, "listen-client-http-urls")?,
+        urls(given, "listen-metrics-urls")?,
+    ]
+    .concat();
     let protocols = protocols(given)?;
     let mut generated = Vec::new();
     let mut of = |side: &Side, listened: &[Url]| {
         let settings = match pair(given, side.cert, side.key) {
             Some(pair) => Some(of_files(given, side, pair)?),
-            None if given.read(side.auto, false, value::switch)? => {
+            None if given.switch(side.auto)? => {
                 let made = self_signed(given, &data_dir.join(side.directory), listened)?;
                 let settings = Settings {
                     trusts_any_server: true,
@@ -100,8 +250,7 @@ pub fn certificates(
     let client = of(&CLIENTS, listen_client)?;
     let mut peer = of(&PEERS, listen_peer)?;
     if let Some(peer) = &mut peer {
-        peer.checks_address =
-            !given.read("peer-skip-client-san-verification", false, value::switch)?;
+        peer.checks_address = !given.switch("peer-skip-client-san-verification")?;
         // With DNS discovery, the certificates of a public authority are issued for the domain.
         peer.server_name = given
             .text("discovery-srv")
@@ -123,14 +272,13 @@ pub fn certificates(
             url.listen_address()?
         )));
     }
-    Ok(Certificates {
-        users_from_certificates: client
-            .as_ref()
-            .is_some_and(|side| side.requires_certificate),
-        client,
-        peer,
-        generated,
-    })
+    config.users_from_certificates = client
+        .as_ref()
+        .is_some_and(|side| side.requires_certificate);
+    config.client_tls = client;
+    config.peer_tls = peer;
+    config.self_signed = generated;
+    Ok(())
 }
 
 /// Returns warnings for the log about flags without effect.
@@ -153,7 +301,7 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
                     side.auto
                 )
             }));
-        } else if given.read(side.auto, false, value::switch) == Ok(true) {
+        } else if given.switch(side.auto) == Ok(true) {
             warnings.push(format!("ignoring --{} since certs given", side.auto));
         }
         let plain = listened
@@ -228,7 +376,7 @@ fn of_files(given: &Given, side: &Side, identity: KeyPair) -> Result<Settings, R
     Ok(Settings {
         dialling_identity,
         trusted_ca: given.text(side.trusted_ca).map(PathBuf::from),
-        requires_certificate: given.read(side.cert_auth, false, value::switch)?,
+        requires_certificate: given.switch(side.cert_auth)?,
         revocation_list: given.text(side.crl).map(PathBuf::from),
         allowed,
         ..Settings::new(identity)
@@ -236,7 +384,7 @@ fn of_files(given: &Given, side: &Side, identity: KeyPair) -> Result<Settings, R
 }
 
 fn self_signed(given: &Given, directory: &Path, listened: &[Url]) -> Result<SelfSigned, Refusal> {
-    let validity_years = given.read("self-signed-cert-validity", 1, value::unsigned)?;
+    let validity_years = given.parse("self-signed-cert-validity", value::unsigned)?;
     if validity_years == 0 {
         let sentence = "selfSignedCertValidity is invalid,it should be greater than 0";
         return Err(Refusal::Invalid(sentence.to_owned()));
@@ -273,17 +421,11 @@ fn check_http2(protocols: &Protocols) -> Result<(), Refusal> {
 }
 
 fn protocols(given: &Given) -> Result<Protocols, Refusal> {
-    let version = |name, default| match given.text(name) {
-        Some(text) => text.parse::<Version>(),
-        None => Ok(default),
-    };
-    let min = version("tls-min-version", Version::Tls12)?;
-    let max = version("tls-max-version", Version::Tls13)?;
+    let min: Version = given.text_or_default("tls-min-version").parse()?;
+    let max: Version = given.text_or_default("tls-max-version").parse()?;
     if min > max {
         return Err(Refusal::Invalid(format!(
-            "min version ({}) is greater than max version ({})",
-            given.get("tls-min-version").unwrap_or("TLS1.2"),
-            given.get("tls-max-version").unwrap_or_default()
+            "min version ({min}) is greater than max version ({max})"
         )));
     }
     let names = given.text("cipher-suites").into_iter();

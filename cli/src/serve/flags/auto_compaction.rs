@@ -1,21 +1,37 @@
-//! Parses `--auto-compaction-mode` and `--auto-compaction-retention`, with etcd's error texts.
-//! `config.rs` calls it.
+//! The flags about automatic compaction, with etcd's error texts.
 
 use std::time::Duration;
 
 use keystead_server::config::AutoCompaction;
 
 use crate::duration;
+use crate::serve::flag::{Flag, flag};
 use crate::serve::given::Given;
+use crate::serve::value::Kind;
+
+pub const FLAGS: &[Flag] = &[
+    flag(
+        "auto-compaction-mode",
+        Kind::Text,
+        "periodic",
+        "periodic or revision",
+    ),
+    flag(
+        "auto-compaction-retention",
+        Kind::Text,
+        "0",
+        "History to keep. Periodic: a number of hours or a duration. Revision: a number of revisions. 0 keeps everything",
+    ),
+];
 
 /// Returns the automatic compaction to use.
 ///
 /// # Errors
 /// etcd's message for an unknown mode or an invalid retention.
 pub fn of(given: &Given) -> Result<AutoCompaction, String> {
-    let retention = given.get("auto-compaction-retention").unwrap_or("0");
+    let retention = &given.get_or_default("auto-compaction-retention");
     let unusable = |why: String| format!("error parsing CompactionRetention: {why}");
-    match given.get("auto-compaction-mode").unwrap_or("periodic") {
+    match given.get_or_default("auto-compaction-mode").as_str() {
         "periodic" => {
             let kept = match retention.parse::<u64>() {
                 Ok(hours) => Duration::from_secs(hours.saturating_mul(3600)),
@@ -60,7 +76,7 @@ mod tests {
             ),
             ("revision", "1000", AutoCompaction::Revision(1000)),
         ] {
-            let mut given = Given::default();
+            let mut given = Given::new(crate::serve::flags::TABLE);
             for (name, text) in [
                 ("auto-compaction-mode", mode),
                 ("auto-compaction-retention", retention),

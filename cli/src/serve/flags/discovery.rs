@@ -1,18 +1,122 @@
-//! The flags `--discovery-*`: where a new member finds the other members. Called by `config.rs`.
+//! The flags `--discovery-*`: where a new member finds the other members.
 
 use std::path::PathBuf;
 
+use keystead_server::Config;
 use keystead_server::config::{Discovery, Registry, RegistryEndpoint, SrvRecords};
 use keystead_server::tls::{Allowed, ConnectorSettings, KeyPair, Protocols, Trust};
 
+use crate::serve::flag::{Flag, flag};
 use crate::serve::given::{Given, Refusal};
-use crate::serve::value;
+use crate::serve::value::{self, Kind};
 
-/// Returns where to find the initial members. None if `--initial-cluster` lists them.
+pub const FLAGS: &[Flag] = &[
+    flag(
+        "discovery-srv",
+        Kind::Text,
+        "",
+        "DNS domain whose SRV records list the members of a new cluster, instead of --initial-cluster",
+    ),
+    flag(
+        "discovery-srv-name",
+        Kind::Text,
+        "",
+        "Service name after etcd-server- in the SRV records",
+    ),
+    flag(
+        "discovery-endpoints",
+        Kind::List,
+        "",
+        "Endpoints of another etcd or Keystead through which the members of a new cluster find each other, instead of --initial-cluster",
+    ),
+    flag(
+        "discovery-token",
+        Kind::Text,
+        "",
+        "Name of the new cluster there, and its --initial-cluster-token. The key /_etcd/registry/TOKEN/_config/size holds the number of members",
+    ),
+    flag(
+        "discovery-user",
+        Kind::Text,
+        "",
+        "User there, as name or name:password",
+    ),
+    flag(
+        "discovery-password",
+        Kind::Text,
+        "",
+        "Password of that user",
+    ),
+    flag(
+        "discovery-cacert",
+        Kind::Text,
+        "",
+        "PEM file with the authorities of those endpoints",
+    ),
+    flag(
+        "discovery-cert",
+        Kind::Text,
+        "",
+        "PEM file with this member's certificate for those endpoints",
+    ),
+    flag(
+        "discovery-key",
+        Kind::Text,
+        "",
+        "PEM file with the private key of that certificate",
+    ),
+    flag(
+        "discovery-insecure-transport",
+        Kind::Switch,
+        "true",
+        "Connects without TLS to endpoints without a scheme, unless another TLS flag of discovery is set",
+    ),
+    flag(
+        "discovery-insecure-skip-tls-verify",
+        Kind::Switch,
+        "false",
+        "Accepts any certificate of those endpoints. Only for tests",
+    ),
+    flag(
+        "discovery-dial-timeout",
+        Kind::Duration,
+        "2s",
+        "Time limit for connecting to an endpoint",
+    ),
+    flag(
+        "discovery-request-timeout",
+        Kind::Duration,
+        "5s",
+        "Time limit of a request to an endpoint",
+    ),
+    flag(
+        "discovery-keepalive-time",
+        Kind::Duration,
+        "2s",
+        "Time between two pings to an endpoint, at least 10s",
+    ),
+    flag(
+        "discovery-keepalive-timeout",
+        Kind::Duration,
+        "6s",
+        "Time limit for the answer to a ping",
+    ),
+];
+
+/// Sets where to find the initial members. As in etcd, a discovery token replaces the cluster token.
 ///
 /// # Errors
 /// etcd's message for flags that contradict each other, or what is wrong with a value.
-pub fn of(given: &Given) -> Result<Option<Discovery>, Refusal> {
+pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+    config.discovery = of(given)?;
+    if let Some(token) = given.text("discovery-token") {
+        token.clone_into(&mut config.cluster_token);
+    }
+    Ok(())
+}
+
+/// Returns None if `--initial-cluster` lists the members.
+fn of(given: &Given) -> Result<Option<Discovery>, Refusal> {
     let sources = ["initial-cluster", "discovery-srv", "discovery-endpoints"];
     let sources = sources.iter().filter(|name| given.text(name).is_some());
     if sources.count() > 1 {
@@ -56,12 +160,12 @@ fn registry(given: &Given, endpoints: &str) -> Result<Registry, Refusal> {
         }
     };
     let authorities = file("discovery-cacert");
-    let trusts_any = given.read("discovery-insecure-skip-tls-verify", false, value::switch)?;
+    let trusts_any = given.switch("discovery-insecure-skip-tls-verify")?;
     // As in etcd, TLS flags encrypt also the endpoints that have no scheme.
     let encrypted = identity.is_some()
         || authorities.is_some()
         || trusts_any
-        || !given.read("discovery-insecure-transport", true, value::switch)?;
+        || !given.switch("discovery-insecure-transport")?;
     let endpoints = endpoints
         .split(',')
         .map(|text| endpoint(text.trim(), encrypted));
@@ -81,10 +185,10 @@ fn registry(given: &Given, endpoints: &str) -> Result<Registry, Refusal> {
             protocols: Protocols::default(),
             alpn: vec!["h2".to_owned()],
         },
-        dial_timeout: given.read_or_default("discovery-dial-timeout", value::duration)?,
-        request_timeout: given.read_or_default("discovery-request-timeout", value::duration)?,
-        keepalive_interval: given.read_or_default("discovery-keepalive-time", value::duration)?,
-        keepalive_timeout: given.read_or_default("discovery-keepalive-timeout", value::duration)?,
+        dial_timeout: given.parse("discovery-dial-timeout", value::duration)?,
+        request_timeout: given.parse("discovery-request-timeout", value::duration)?,
+        keepalive_interval: given.parse("discovery-keepalive-time", value::duration)?,
+        keepalive_timeout: given.parse("discovery-keepalive-timeout", value::duration)?,
     })
 }
 

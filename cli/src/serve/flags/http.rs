@@ -1,0 +1,38 @@
+//! The flags about the origins and hosts of HTTP requests.
+
+use keystead_server::Config;
+
+use crate::serve::flag::{Flag, flag};
+use crate::serve::given::{Given, Refusal};
+use crate::serve::url::{self, Url};
+use crate::serve::value::Kind;
+
+pub const FLAGS: &[Flag] = &[
+    flag(
+        "cors",
+        Kind::Text,
+        "*",
+        "Origins whose web pages may read answers over HTTP, as URLs with ports, comma-separated",
+    ),
+    flag(
+        "host-whitelist",
+        Kind::Text,
+        "*",
+        "Host names that may be asked for over HTTP without TLS, comma-separated",
+    ),
+];
+
+/// Sets the origins and the host names that are allowed. An empty list allows all.
+///
+/// # Errors
+/// An origin is not a URL. As in etcd, it must have a port.
+pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+    config.cors = given.parse("cors", |text| match text {
+        "" | "*" => Ok(Vec::new()),
+        urls => Ok(url::list(urls)?.iter().map(Url::to_string).collect()),
+    })?;
+    let hosts = given.text("host-whitelist").into_iter();
+    let hosts = hosts.flat_map(|hosts| hosts.split(','));
+    config.host_whitelist = hosts.map(str::to_owned).collect();
+    Ok(())
+}
