@@ -3,7 +3,7 @@
 //! them; the flags and their help take them from [`Config::default`].
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -54,6 +54,8 @@ pub struct Config {
     /// The certificates for connections between members. Required if an address in `listen_peer` is
     /// encrypted.
     pub peer_tls: Option<tls::Settings>,
+    /// The address from which the member connects to others. Used only with `peer_tls`.
+    pub peer_local_ip: Option<IpAddr>,
     /// Certificates that the member creates before it uses them.
     pub self_signed: Vec<SelfSigned>,
     /// Whether the common name in a client's certificate is the user of its calls without a token.
@@ -252,6 +254,7 @@ impl Default for Config {
             share_ports: false,
             client_tls: None,
             peer_tls: None,
+            peer_local_ip: None,
             self_signed: Vec::new(),
             users_from_certificates: false,
             listen_client_http: Vec::new(),

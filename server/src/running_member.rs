@@ -403,6 +403,7 @@ fn peer_tls(config: &Config) -> Result<Option<PeerTls>, StartError> {
     Ok(Some(PeerTls {
         connector: Arc::new(connector),
         handshakes: Arc::new(Handshakes::start(acceptor, "tls-peer", 1)?),
+        local_ip: config.peer_local_ip,
     }))
 }
 

@@ -1,6 +1,7 @@
 //! The configuration of a member. The server's configuration checks the values; this crate trusts them.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -159,6 +160,9 @@ pub struct PeerTls {
     pub connector: Arc<Connector>,
     /// For connections that other members open.
     pub handshakes: Arc<Handshakes>,
+    /// The address from which this member connects, because the others look for it in its certificate. By default the
+    /// system chooses one.
+    pub local_ip: Option<IpAddr>,
 }
 
 impl fmt::Debug for PeerTls {
