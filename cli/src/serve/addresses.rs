@@ -11,10 +11,10 @@ use super::url::{self, Url};
 /// # Errors
 /// etcd's message for an invalid URL.
 pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, Refusal> {
-    given.parse(name, |text| match text {
-        "" => Ok(Vec::new()),
-        urls => url::list(urls),
-    })
+    let mut urls = Vec::new();
+    url::replace(&mut urls, &given.default_text(name))?;
+    given.parse(name, |text| url::replace(&mut urls, text))?;
+    Ok(urls)
 }
 
 /// Returns the addresses to listen on. If an `http` and an `https` URL name the same port, it

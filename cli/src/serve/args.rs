@@ -33,8 +33,7 @@ pub fn command(program: &'static str) -> Command {
         )
         // Clap chooses this layout itself, but not if a flag is wider than the terminal.
         .next_line_help(true)
-        .disable_version_flag(true)
-        .args_override_self(true);
+        .disable_version_flag(true);
     let mut hidden = Vec::new();
     for group in TABLE.0 {
         for flag in group.flags() {
@@ -61,7 +60,7 @@ fn help(text: &str, default: &str) -> String {
 }
 
 fn arg(name: &'static str, kind: Kind) -> Arg {
-    let arg = Arg::new(name).long(name).action(ArgAction::Set);
+    let arg = Arg::new(name).long(name).action(ArgAction::Append);
     match kind {
         Kind::Switch | Kind::Ignored => arg
             .num_args(0..=1)
@@ -103,14 +102,14 @@ fn read_all(
 ) -> Result<Given, Refusal> {
     let mut flags = Vec::new();
     for (name, flag) in TABLE.names() {
-        if let Some(text) = matches.get_one::<String>(name) {
+        for text in matches.get_many::<String>(name).into_iter().flatten() {
             // Go's flag package checks every flag before etcd reads the configuration file, so an
             // invalid one is always an error.
             given::check(name, flag.kind(), text, Origin::Flag)?;
             flags.push((name, text.as_str()));
         }
     }
-    let last = |wanted| flags.iter().find(|(name, _)| *name == wanted);
+    let last = |wanted| flags.iter().rfind(|(name, _)| *name == wanted);
     let mut given = Given::new(TABLE);
     if last(VERSION).is_some_and(|(_, text)| value::switch(text) == Ok(true)) {
         given.version = true;
@@ -264,7 +263,7 @@ mod tests {
     #[test]
     fn unknown_variables_and_flags_without_effect_cause_warnings() {
         let given = given(
-            &["--snapshot-count=10000"],
+            &["--snapshot-count=10000", "--snapshot-count=5"],
             &[("ETCD_SERVICE_HOST", "x"), ("ETCD_VERSION", "y")],
         )
         .expect("valid");
@@ -279,6 +278,10 @@ mod tests {
                 "flag provided but not defined: -no-such-flag",
             ),
             (&["-nope=5"], "flag provided but not defined: -nope"),
+            (
+                &["--max-txn-ops=many", "--max-txn-ops=5"],
+                "invalid value \"many\" for flag -max-txn-ops: parse error",
+            ),
             (&["--name"], "flag needs an argument: -name"),
             (
                 &["--max-txn-ops", "many", "--config-file", "none.yml"],

@@ -28,8 +28,27 @@ pub fn build(given: &Given, suffix: &str) -> Result<Config, Refusal> {
     flags::http::apply(given, &mut config)?;
     flags::auth::apply(given, &mut config)?;
     flags::keystead::apply(given, gates, &mut config)?;
-    flags::clustering::apply(given, &mut config)?;
+    flags::clustering::apply(given, gates, &mut config)?;
     Ok(config)
+}
+
+/// Returns a warning for each flag or gate that does nothing in `config`.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    [
+        given.warnings.clone(),
+        flags::gates::warnings(given),
+        flags::member::warnings(given),
+        flags::tls::warnings(given, config),
+        flags::monitoring::warnings(given, config),
+        flags::discovery::warnings(given, config),
+        flags::features::warnings(given, config),
+        flags::auto_compaction::warnings(given, config),
+        flags::logging::warnings(given, config),
+        flags::auth::warnings(given, config),
+        flags::keystead::warnings(given, config),
+        flags::clustering::warnings(given, config),
+    ]
+    .concat()
 }
 
 #[cfg(test)]
@@ -178,6 +197,34 @@ mod tests {
             ),
         ] {
             assert_eq!(interval(words), expected, "{words:?}");
+        }
+    }
+
+    #[test]
+    fn repeated_and_empty_values_are_read_as_in_etcd() {
+        let (a, b) = ("http://127.0.0.1:1", "http://127.0.0.1:2");
+        let both = format!("{a},{b}");
+        for (flag, values, same) in [
+            ("name", &["a", "b"][..], "b"),
+            ("max-txn-ops", &["1", "2"], "2"),
+            ("host-whitelist", &["a", "b"], "b"),
+            ("listen-peer-urls", &[a, b], b),
+            ("listen-peer-urls", &[&both, a], &both),
+            ("listen-peer-urls", &[a, ""], a),
+            ("listen-peer-urls", &[""], "http://localhost:2380"),
+            ("listen-metrics-urls", &["", a], a),
+            ("cors", &[a, b], b),
+            ("cors", &[&both, b], &both),
+            ("cors", &[a, "*"], "*"),
+            ("auto-compaction-retention", &[""], "0"),
+            ("warning-unary-request-duration", &["0"], "300ms"),
+        ] {
+            let with = |values: &[&str]| {
+                let words = Vec::from_iter(values.iter().map(|value| format!("--{flag}={value}")));
+                let config = built(&Vec::from_iter(words.iter().map(String::as_str)));
+                format!("{:?}", config.expect(flag))
+            };
+            assert_eq!(with(values), with(&[same]), "{flag} {values:?}");
         }
     }
 

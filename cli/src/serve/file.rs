@@ -7,7 +7,7 @@
 
 use serde_json::{Map, Number, Value};
 
-use crate::serve::flags::TABLE;
+use crate::serve::flags::{CONFIG_FILE, TABLE, VERSION};
 use crate::serve::given::{Given, Origin, Refusal};
 use crate::serve::value::Kind;
 
@@ -182,7 +182,10 @@ fn take_object(given: &mut Given, object: &str, keys: Keys, value: Value) -> Res
 
 /// Sets the flag `name` from the value of `key`.
 fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), Refusal> {
-    let (kind, text) = match TABLE.find(name).map(|(_, flag)| flag.kind()) {
+    let flag = TABLE
+        .find(name)
+        .filter(|_| name != VERSION && name != CONFIG_FILE);
+    let (kind, text) = match flag.map(|(_, flag)| flag.kind()) {
         Some(Kind::Ignored) | None => {
             let warning = format!("unknown option {key:?} in the configuration file");
             given.warnings.push(warning);
@@ -379,8 +382,8 @@ mod tests {
 
     #[test]
     fn unknown_keys_cause_warnings_and_an_empty_file_is_valid() {
-        let text = "no-such-option: 5\nclient-transport-security: {nope: 5}\nvv: 1";
-        assert_eq!(parse(text).expect("valid").warnings.len(), 3);
+        let text = "no-such-option: 5\nclient-transport-security: {nope: 5}\nvv: 1\nversion: true";
+        assert_eq!(parse(text).expect("valid").warnings.len(), 4);
         assert!(parse("").expect("valid").warnings.is_empty());
     }
 }

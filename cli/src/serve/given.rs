@@ -10,7 +10,8 @@ use crate::serve::value::{self, Kind};
 #[derive(Debug)]
 pub struct Given {
     table: Table,
-    values: BTreeMap<&'static str, Value>,
+    /// The values of each flag in the order in which they were given.
+    values: BTreeMap<&'static str, Vec<Value>>,
     /// The names that were used, by the name without `experimental-`.
     written: BTreeMap<&'static str, &'static str>,
     /// Warnings about flags without effect and unknown variables. They are logged once the log is
@@ -81,7 +82,8 @@ impl Given {
         };
         check(written, flag.kind(), text, origin)?;
         let name = written.strip_prefix("experimental-").unwrap_or(written);
-        match self.written.insert(name, written) {
+        let earlier = self.written.insert(name, written);
+        match earlier {
             Some(other) if other != written => return Err(both(name, other, written)),
             _ => {}
         }
@@ -92,8 +94,9 @@ impl Given {
                     written,
                     origin,
                 };
-                self.values.insert(flag.name, value);
+                self.values.entry(flag.name).or_default().push(value);
             }
+            Effect::Nothing(_) if earlier.is_some() => {}
             Effect::Nothing(why) => {
                 let warning = format!("--{written} has no effect: {why}");
                 self.warnings.push(warning);
@@ -107,9 +110,9 @@ impl Given {
         Ok(true)
     }
 
-    /// Returns the value of a flag, if it is set.
+    /// Returns the last value of a flag, if it is set.
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.values.get(name).map(|value| value.text.as_str())
+        Some(&self.values.get(name)?.last()?.text)
     }
 
     /// Returns the value of a flag, if it is set and not empty.
@@ -129,20 +132,31 @@ impl Given {
         text.map_or_else(|| self.default_text(name), str::to_owned)
     }
 
-    /// Parses the value of a flag, or its default, with `read`.
+    /// Parses the value of a flag, or its default, with `read`. As in Go's flag package, `read` gets
+    /// each value of a repeated flag in turn, and its last result counts.
     ///
     /// # Errors
-    /// The error of `read`, with the value and its source.
+    /// The first error of `read`, with the value and its source.
     pub fn parse<T>(
         &self,
         name: &str,
-        read: impl FnOnce(&str) -> Result<T, String>,
+        mut read: impl FnMut(&str) -> Result<T, String>,
     ) -> Result<T, Refusal> {
-        let Some(value) = self.values.get(name) else {
-            return read(&self.default_text(name)).map_err(|why| format!("--{name}: {why}").into());
-        };
-        read(&value.text)
-            .map_err(|why| unreadable(value.written, Kind::Text, &value.text, value.origin, &why))
+        let mut last = None;
+        for value in self.values.get(name).into_iter().flatten() {
+            let Value {
+                text,
+                written,
+                origin,
+            } = value;
+            let parsed =
+                read(text).map_err(|why| unreadable(written, Kind::Text, text, *origin, &why));
+            last = Some(parsed?);
+        }
+        match last {
+            Some(parsed) => Ok(parsed),
+            None => read(&self.default_text(name)).map_err(|why| format!("--{name}: {why}").into()),
+        }
     }
 
     /// Returns the value of a boolean flag, or its default.
@@ -153,7 +167,29 @@ impl Given {
         self.parse(name, value::switch)
     }
 
-    fn default_text(&self, name: &str) -> String {
+    /// Returns a warning for each of these flags that asks for more than its default. `why` continues
+    /// the sentence `--name has no effect`.
+    pub fn unused<'a>(&self, names: impl IntoIterator<Item = &'a str>, why: &str) -> Vec<String> {
+        let changed = names.into_iter().filter(|name| self.is_changed(name));
+        changed
+            .map(|name| format!("--{name} has no effect {why}"))
+            .collect()
+    }
+
+    /// Whether a flag is set to something other than its default. Templates often write the default.
+    fn is_changed(&self, name: &str) -> bool {
+        let (Some(text), Some((_, flag))) = (self.text(name), self.table.find(name)) else {
+            return false;
+        };
+        let default = flag.default_text();
+        match flag.kind() {
+            Kind::Switch => value::switch(text) != value::switch(&default),
+            _ => text != default,
+        }
+    }
+
+    /// Returns the default of a flag. Empty if it has none.
+    pub fn default_text(&self, name: &str) -> String {
         let found = self.table.find(name);
         found.map_or_else(String::new, |(_, flag)| flag.default_text())
     }

@@ -21,6 +21,7 @@ use tracing_subscriber::{Layer, Registry};
 use super::rotation::{RotatingFile, Settings};
 
 /// The options of the log.
+#[derive(Debug)]
 pub struct Log<'a> {
     /// The level, in etcd's words.
     pub level: &'a str,

@@ -4,6 +4,8 @@
 mod addresses;
 pub mod args;
 mod config;
+#[cfg(test)]
+mod effect_tests;
 mod field;
 mod file;
 mod flag;
@@ -97,9 +99,9 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
              ignored if provided"
         );
     }
-    let warnings = flags::tls::warnings(given, &start.config);
-    let warnings = given.warnings.iter().chain(&warnings);
-    warnings.for_each(|warning| warn!("{warning}"));
+    for warning in config::warnings(given, &start.config) {
+        warn!("{warning}");
+    }
     Ok(start)
 }
 

@@ -49,6 +49,18 @@ pub fn list(text: &str) -> Result<Vec<Url>, String> {
     Ok(urls)
 }
 
+/// Replaces `urls` by the next value of their flag. As in etcd, a value changes nothing if it is
+/// empty or one of the URLs.
+///
+/// # Errors
+/// Those of [`list`].
+pub fn replace(urls: &mut Vec<Url>, text: &str) -> Result<(), String> {
+    if !text.is_empty() && urls.iter().all(|url| url.text != text) {
+        *urls = list(text)?;
+    }
+    Ok(())
+}
+
 fn read(text: &str) -> Result<Url, String> {
     let unknown = || format!("URL scheme must be http, https, unix, or unixs: {text}");
     let (scheme, rest) = text.split_once(':').ok_or_else(unknown)?;

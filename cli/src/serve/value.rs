@@ -39,7 +39,7 @@ pub fn check(kind: Kind, text: &str) -> Result<(), String> {
         Kind::Unsigned => unsigned(text).map(drop),
         Kind::Integer => integer(text).map(drop),
         Kind::Duration => duration(text).map(drop),
-        Kind::Urls => url::list(text).map(drop),
+        Kind::Urls => url::replace(&mut Vec::new(), text),
     }
 }
 

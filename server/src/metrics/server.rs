@@ -121,6 +121,7 @@ fn identity(member: &LocalMember, families: &mut Families) {
             "LeaseCheckpointPersist",
             config.lease_checkpoint_interval.is_some(),
         ),
+        ("SetMemberLocalAddr", config.peer_local_ip.is_some()),
     ];
     let gates = gates.map(|(name, enabled)| {
         let labels = [("name", name.to_owned()), ("stage", "ALPHA".to_owned())];

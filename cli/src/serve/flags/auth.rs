@@ -18,6 +18,8 @@ use crate::serve::value::{self, Kind};
 
 /// The default lifetime of a signed token.
 const JWT_TTL: Duration = Duration::from_secs(300);
+/// The options of signed tokens in `--auth-token`.
+const JWT_OPTIONS: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
 
 pub const FLAGS: &[Flag] = &[
     flag(
@@ -49,6 +51,29 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     config.tokens = of(given)?;
     config.bcrypt_cost = bcrypt_cost(given)?;
     Ok(())
+}
+
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let is_simple = matches!(config.tokens, TokenKind::Simple { .. });
+    let is_replaced = given.parse("bcrypt-cost", value::unsigned) != Ok(config.bcrypt_cost.into());
+    let costs = format!("unless it is from {MIN_BCRYPT_COST} to {MAX_BCRYPT_COST}");
+    let mut warnings = [
+        given.unused(
+            (!is_simple).then_some("auth-token-ttl"),
+            "without simple tokens",
+        ),
+        given.unused(is_replaced.then_some("bcrypt-cost"), &costs),
+    ]
+    .concat();
+    if let Ok((kind, options)) = decompose(&given.get_or_default("auth-token")) {
+        let unread = options
+            .into_keys()
+            .filter(|name| kind != "jwt" || !JWT_OPTIONS.contains(name));
+        warnings
+            .extend(unread.map(|name| format!("--auth-token: the option {name} has no effect")));
+    }
+    warnings
 }
 
 fn of(given: &Given) -> Result<TokenKind, Refusal> {

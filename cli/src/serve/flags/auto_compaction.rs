@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use keystead_server::Config;
 use keystead_server::config::AutoCompaction;
 
 use crate::duration;
@@ -29,7 +30,7 @@ pub const FLAGS: &[Flag] = &[
 /// # Errors
 /// etcd's message for an unknown mode or an invalid retention.
 pub fn of(given: &Given) -> Result<AutoCompaction, String> {
-    let retention = &given.get_or_default("auto-compaction-retention");
+    let retention = &given.text_or_default("auto-compaction-retention");
     let unusable = |why: String| format!("error parsing CompactionRetention: {why}");
     match given.get_or_default("auto-compaction-mode").as_str() {
         "periodic" => {
@@ -46,6 +47,8 @@ pub fn of(given: &Given) -> Result<AutoCompaction, String> {
         "revision" => match retention.parse::<i64>() {
             Ok(0) => Ok(AutoCompaction::Off),
             Ok(kept) if kept > 0 => Ok(AutoCompaction::Revision(kept)),
+            // etcd takes the nanoseconds of a duration as revisions, so that nothing is compacted.
+            _ if duration::parse(retention).is_ok() => Ok(AutoCompaction::Off),
             _ => Err(unusable("not a number of revisions".to_owned())),
         },
         "" => Err("undefined auto-compaction-mode".to_owned()),
@@ -53,6 +56,15 @@ pub fn of(given: &Given) -> Result<AutoCompaction, String> {
             "unknown auto-compaction-mode {other:?}; use periodic or revision"
         )),
     }
+}
+
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let is_off = config.auto_compaction == AutoCompaction::Off;
+    given.unused(
+        is_off.then_some("auto-compaction-mode"),
+        "unless --auto-compaction-retention is a number of revisions",
+    )
 }
 
 #[cfg(test)]
@@ -74,6 +86,7 @@ mod tests {
                 "30m",
                 AutoCompaction::Periodic(Duration::from_secs(1800)),
             ),
+            ("revision", "5m", AutoCompaction::Off),
             ("revision", "1000", AutoCompaction::Revision(1000)),
         ] {
             let mut given = Given::new(crate::serve::flags::TABLE);

@@ -1,9 +1,12 @@
 //! The flags about the cluster: how it starts and changes, and what its members advertise.
 
+use std::net::IpAddr;
+
 use keystead_server::Config;
 use keystead_server::config::{DEFAULT_CLIENT_URL, DEFAULT_PEER_URL};
 
-use crate::serve::addresses::advertised;
+use super::gates::{self, Gates};
+use crate::serve::addresses::{advertised, urls};
 use crate::serve::flag::{Flag, derived, field, flag, renamed};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::value::Kind;
@@ -62,13 +65,17 @@ pub const FLAGS: &[Flag] = &[
     ),
 ];
 
-/// Sets the advertised URLs, and the cluster that a new member starts or joins.
+/// Sets the advertised URLs, the address to connect from, and the cluster that a new member starts
+/// or joins.
 ///
 /// # Errors
 /// etcd's message for a URL that cannot be advertised or is missing, or for an unknown state.
-pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Refusal> {
     config.advertise_peer_urls = advertised(given, "initial-advertise-peer-urls")?;
     config.advertise_client_urls = advertised(given, "advertise-client-urls")?;
+    if gates.set_member_local_addr && config.peer_tls.is_some() {
+        config.peer_local_ip = local_ip(given)?;
+    }
     config.initial_cluster = initial_cluster(given);
     config.joins = given.parse("initial-cluster-state", cluster_state)?;
     let lacks_advertised_urls =
@@ -80,6 +87,30 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
         return Err(Refusal::Invalid(sentence.to_owned()));
     }
     Ok(())
+}
+
+/// Returns a warning if the gate `SetMemberLocalAddr` has no effect.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let is_on = gates::of(given).is_ok_and(|gates| gates.set_member_local_addr);
+    if !is_on || config.peer_local_ip.is_some() {
+        return Vec::new();
+    }
+    let why = match config.peer_tls {
+        None => "it applies only to members with certificates for each other",
+        Some(_) => "--initial-advertise-peer-urls has no IP address that other hosts can reach",
+    };
+    vec![format!(
+        "feature gate SetMemberLocalAddr has no effect: {why}"
+    )]
+}
+
+/// Returns the first advertised IP address that is neither loopback nor unspecified, as etcd does.
+fn local_ip(given: &Given) -> Result<Option<IpAddr>, Refusal> {
+    let urls = urls(given, "initial-advertise-peer-urls")?;
+    let mut ips = urls
+        .iter()
+        .filter_map(|url| url.host()?.parse::<IpAddr>().ok());
+    Ok(ips.find(|ip| !ip.is_loopback() && !ip.is_unspecified()))
 }
 
 /// Returns the list of initial members, if there is one. As in etcd, `--discovery-srv-name` without

@@ -115,6 +115,26 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if given.text("discovery-srv").is_none() {
+        warnings.extend(given.unused(["discovery-srv-name"], "without --discovery-srv"));
+    }
+    let Some(Discovery::Registry(registry)) = &config.discovery else {
+        let names = FLAGS.iter().map(|flag| flag.name);
+        let names = names.filter(|name| !name.starts_with("discovery-srv"));
+        warnings.extend(given.unused(names, "without --discovery-endpoints"));
+        return warnings;
+    };
+    warnings.extend(given.unused(["initial-cluster-token"], "with --discovery-token"));
+    if registry.user.is_none() {
+        let names = ["discovery-user", "discovery-password"];
+        warnings.extend(given.unused(names, "without both a name and a password"));
+    }
+    warnings
+}
+
 /// Returns None if `--initial-cluster` lists the members.
 fn of(given: &Given) -> Result<Option<Discovery>, Refusal> {
     let sources = ["initial-cluster", "discovery-srv", "discovery-endpoints"];

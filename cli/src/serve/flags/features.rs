@@ -81,3 +81,12 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
     }
     Ok(())
 }
+
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let is_off = config.compact_hash_check_interval.is_none();
+    given.unused(
+        is_off.then_some("compact-hash-check-time"),
+        "without the feature gate CompactHashCheck",
+    )
+}

@@ -1,6 +1,9 @@
-//! `--feature-gates`: etcd's switches for new features. Gates for features that are missing here
-//! cannot be turned on.
+//! `--feature-gates`: etcd's switches for new features. A gate has an effect, or the log says why it
+//! has none. Gates for features that are missing here cannot be turned on.
 
+use std::collections::BTreeMap;
+
+use super::no_effect::NO_BBOLT;
 use crate::serve::flag::{Flag, flag};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::value::{self, Kind};
@@ -18,9 +21,10 @@ pub const FLAGS: &[Flag] = &[flag(
     FLAG,
     Kind::Text,
     "",
-    "etcd's feature gates, as name=true|false, comma-separated. InitialCorruptCheck: a restarted member first \
+    "etcd's feature gates, as name=true|false, comma-separated; may be repeated. InitialCorruptCheck: a restarted member first \
          compares its data with the others'. CompactHashCheck: the leader compares the members' data after \
-         compactions. LeaseCheckpoint: a new leader continues long leases with their remaining time",
+         compactions. LeaseCheckpoint: a new leader continues long leases with their remaining time. \
+         SetMemberLocalAddr: with TLS, the member connects to others from the address that it advertises",
 )];
 
 pub const OLDER_FLAGS: &[Flag] = &[
@@ -50,70 +54,66 @@ pub const OLDER_FLAGS: &[Flag] = &[
     ),
 ];
 
-/// Turns on all of etcd's alpha features, except those that the flag also names.
+/// Sets all of etcd's alpha gates that are not set yet.
 const ALL_ALPHA: &str = "AllAlpha";
 
-/// The gates of etcd 3.6 and 3.7. Some also have a flag of their own from older releases.
-const GATES: &[Gate] = &[
-    gate(ALL_ALPHA, Opens::Nothing),
-    gate("AllBeta", Opens::Nothing),
-    Gate {
-        older_flag: Some(COMPACT_HASH_CHECK),
-        ..gate(
-            "CompactHashCheck",
-            Opens::Alpha(|gates| &mut gates.compact_hash_check),
-        )
-    },
-    gate("FastLeaseKeepAlive", Opens::Nothing),
-    Gate {
-        older_flag: Some(INITIAL_CORRUPT_CHECK),
-        ..gate(
-            "InitialCorruptCheck",
-            Opens::Alpha(|gates| &mut gates.initial_corrupt_check),
-        )
-    },
-    Gate {
-        older_flag: Some(LEASE_CHECKPOINT),
-        ..gate(
-            "LeaseCheckpoint",
-            Opens::Alpha(|gates| &mut gates.lease_checkpoint),
-        )
-    },
-    Gate {
-        older_flag: Some(LEASE_CHECKPOINT_PERSIST),
-        ..gate(
-            "LeaseCheckpointPersist",
-            Opens::Alpha(|gates| &mut gates.lease_checkpoint_persist),
-        )
-    },
-    gate("PriorityRequest", Opens::Missing("priority among requests")),
-    gate("SetMemberLocalAddr", Opens::Nothing),
-    gate("StopGRPCServiceOnDefrag", Opens::Nothing),
-    gate("TxnModeWriteWithSharedBuffer", Opens::Nothing),
+/// The gates of etcd 3.6 and 3.7.
+const GATES: &[(&str, Opens)] = &[
+    (ALL_ALPHA, Opens::Others),
+    (
+        "AllBeta",
+        Opens::Nothing("none of etcd's beta gates has one"),
+    ),
+    (
+        "CompactHashCheck",
+        Opens::Alpha(|gates| &mut gates.compact_hash_check),
+    ),
+    (
+        "FastLeaseKeepAlive",
+        Opens::Nothing("leases are renewed in one way only"),
+    ),
+    (
+        "InitialCorruptCheck",
+        Opens::Alpha(|gates| &mut gates.initial_corrupt_check),
+    ),
+    (
+        "LeaseCheckpoint",
+        Opens::Alpha(|gates| &mut gates.lease_checkpoint),
+    ),
+    (
+        "LeaseCheckpointPersist",
+        Opens::Alpha(|gates| &mut gates.lease_checkpoint_persist),
+    ),
+    ("PriorityRequest", Opens::Missing("priority among requests")),
+    (
+        "SetMemberLocalAddr",
+        Opens::Alpha(|gates| &mut gates.set_member_local_addr),
+    ),
+    (
+        "StopGRPCServiceOnDefrag",
+        Opens::Nothing("defragmentation does not block requests"),
+    ),
+    ("TxnModeWriteWithSharedBuffer", Opens::Nothing(NO_BBOLT)),
 ];
 
-struct Gate {
-    name: &'static str,
-    opens: Opens,
-    older_flag: Option<&'static str>,
-}
+/// The gate that each older flag sets.
+const OLDER_NAMES: [(&str, &str); 4] = [
+    (COMPACT_HASH_CHECK, "CompactHashCheck"),
+    (INITIAL_CORRUPT_CHECK, "InitialCorruptCheck"),
+    (LEASE_CHECKPOINT, "LeaseCheckpoint"),
+    (LEASE_CHECKPOINT_PERSIST, "LeaseCheckpointPersist"),
+];
 
 #[derive(Clone, Copy)]
 enum Opens {
-    /// Has no effect here: the feature is always on or does not apply.
-    Nothing,
+    /// Sets other gates.
+    Others,
+    /// Has no effect here, for this reason.
+    Nothing(&'static str),
     /// Turns on this alpha feature of etcd.
     Alpha(fn(&mut Gates) -> &mut bool),
     /// The feature is missing.
     Missing(&'static str),
-}
-
-const fn gate(name: &'static str, opens: Opens) -> Gate {
-    Gate {
-        name,
-        opens,
-        older_flag: None,
-    }
 }
 
 /// The gates that have an effect.
@@ -125,8 +125,10 @@ pub struct Gates {
     pub compact_hash_check: bool,
     /// The leader saves the remaining time of long leases in the log.
     pub lease_checkpoint: bool,
-    /// Saved times survive restarts. They always do, but as in etcd 3.6 this gate requires the one
-    /// above.
+    /// The member connects to others from the address that it advertises.
+    pub set_member_local_addr: bool,
+    /// Saved times survive restarts. They always do, but as in etcd 3.6 this gate requires
+    /// `lease_checkpoint`.
     lease_checkpoint_persist: bool,
 }
 
@@ -135,31 +137,7 @@ pub struct Gates {
 /// # Errors
 /// etcd's messages, or a gate for a missing feature.
 pub fn of(given: &Given) -> Result<Gates, Refusal> {
-    let mut gates = given.parse(FLAG, read)?;
-    let text = given.get(FLAG).unwrap_or_default();
-    for Gate {
-        name: gate,
-        opens,
-        older_flag,
-    } in GATES
-    {
-        let (Opens::Alpha(field), Some(name)) = (opens, older_flag) else {
-            continue;
-        };
-        if given.get(name).is_none() {
-            continue;
-        }
-        let older = given.switch(name)?;
-        let on = field(&mut gates);
-        if text.contains(gate) {
-            return Err(format!(
-                "cannot specify both flags: --{name}={older} and --{FLAG}={gate}={on} at the same time, please just use \
-                 --{FLAG}={gate}={on}"
-            )
-            .into());
-        }
-        *on = older;
-    }
+    let gates = Choices::read(given)?.gates();
     if gates.lease_checkpoint_persist && !gates.lease_checkpoint {
         let sentence = "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint";
         return Err(sentence.to_owned().into());
@@ -167,49 +145,142 @@ pub fn of(given: &Given) -> Result<Gates, Refusal> {
     Ok(gates)
 }
 
-/// Parses the value of the flag. Refuses unknown gates and those for missing features.
-fn read(text: &str) -> Result<Gates, String> {
-    let mut named = Vec::new();
-    for gate in text.split(',').filter(|gate| !gate.is_empty()) {
-        let (name, on) = gate.split_once('=').unwrap_or((gate, ""));
-        let (name, on) = (name.trim(), on.trim());
-        if !gate.contains('=') {
-            return Err(format!("missing bool value for {name}"));
-        }
-        let on = value::switch(on).map_err(|_| {
-            format!("invalid value of {name}={on}, err: strconv.ParseBool: parsing {on:?}: invalid syntax")
-        })?;
-        let known = GATES.iter().find(|known| known.name == name);
-        let known = known.ok_or_else(|| format!("unrecognized feature gate: {name}"))?;
-        match known.opens {
-            Opens::Missing(what) if on => return Err(format!("this version has no {what}")),
-            opens => named.push((known.name, opens, on)),
-        }
-    }
-    let mut gates = Gates::default();
-    let all = named.iter().rfind(|(name, ..)| *name == ALL_ALPHA);
-    if let Some((.., on)) = all {
+/// Returns a warning for each gate that was named and has no effect.
+pub fn warnings(given: &Given) -> Vec<String> {
+    let Ok(choices) = Choices::read(given) else {
+        return Vec::new();
+    };
+    let reasons =
         GATES
             .iter()
-            .for_each(|gate| gate.opens.set(&mut gates, *on));
-    }
-    for (_, opens, on) in &named {
-        opens.set(&mut gates, *on);
-    }
-    Ok(gates)
+            .filter_map(|(name, opens)| match (opens, choices.named.get(name)?) {
+                (Opens::Nothing(why), _) => Some((name, *why)),
+                (_, false)
+                    if *name == "LeaseCheckpointPersist" && choices.gates().lease_checkpoint =>
+                {
+                    Some((name, "checkpoints always persist"))
+                }
+                _ => None,
+            });
+    reasons
+        .map(|(name, why)| format!("feature gate {name} has no effect: {why}"))
+        .collect()
 }
 
-impl Opens {
-    fn set(self, gates: &mut Gates, on: bool) {
-        if let Opens::Alpha(field) = self {
-            *field(gates) = on;
+/// What the flags say about the gates.
+#[derive(Default)]
+struct Choices {
+    /// The last value of each gate that was named.
+    named: BTreeMap<&'static str, bool>,
+    /// The value of the other alpha gates. As in etcd, the first flag that sets them decides.
+    all_alpha: Option<bool>,
+}
+
+impl Choices {
+    fn read(given: &Given) -> Result<Self, Refusal> {
+        let mut choices = Self::default();
+        given.parse(FLAG, |text| choices.add(text))?;
+        for (flag, gate) in OLDER_NAMES {
+            if given.get(flag).is_none() {
+                continue;
+            }
+            let older = given.switch(flag)?;
+            if let Some(on) = choices.named.get(gate) {
+                return Err(format!(
+                    "cannot specify both flags: --{flag}={older} and --{FLAG}={gate}={on} at the same time, please just use \
+                     --{FLAG}={gate}={on}"
+                )
+                .into());
+            }
+            choices.named.insert(gate, older);
         }
+        Ok(choices)
+    }
+
+    /// Adds one value of the flag. Refuses unknown gates and those for missing features.
+    fn add(&mut self, text: &str) -> Result<(), String> {
+        for gate in text.split(',').filter(|gate| !gate.is_empty()) {
+            let Some((name, on)) = gate.split_once('=') else {
+                return Err(format!("missing bool value for {}", gate.trim()));
+            };
+            let (name, on) = (name.trim(), on.trim());
+            let on = value::switch(on).map_err(|_| {
+                format!("invalid value of {name}={on}, err: strconv.ParseBool: parsing {on:?}: invalid syntax")
+            })?;
+            match GATES.iter().find(|(known, _)| *known == name) {
+                None => return Err(format!("unrecognized feature gate: {name}")),
+                Some((_, Opens::Missing(what))) if on => {
+                    return Err(format!("this version has no {what}"));
+                }
+                Some((known, _)) => self.named.insert(known, on),
+            };
+        }
+        self.all_alpha = self.all_alpha.or(self.named.get(ALL_ALPHA).copied());
+        Ok(())
+    }
+
+    fn gates(&self) -> Gates {
+        let mut gates = Gates::default();
+        for (name, opens) in GATES {
+            if let Opens::Alpha(field) = opens {
+                let on = self.named.get(name).copied().or(self.all_alpha);
+                *field(&mut gates) = on.unwrap_or(false);
+            }
+        }
+        gates
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::serve::flags::TABLE;
+    use crate::serve::given::Origin;
+
+    /// Reads values of the flag, which are separated by spaces.
+    fn read(texts: &str) -> Result<Gates, String> {
+        let mut choices = Choices::default();
+        texts.split(' ').try_for_each(|text| choices.add(text))?;
+        Ok(choices.gates())
+    }
+
+    #[test]
+    fn a_repeated_flag_adds_to_the_earlier_ones() {
+        for (repeated, once) in [
+            (
+                "InitialCorruptCheck=true CompactHashCheck=true",
+                "InitialCorruptCheck=true,CompactHashCheck=true",
+            ),
+            ("InitialCorruptCheck=true InitialCorruptCheck=false", ""),
+            ("InitialCorruptCheck=true ", "InitialCorruptCheck=true"),
+            (
+                "CompactHashCheck=false AllAlpha=true",
+                "AllAlpha=true,CompactHashCheck=false",
+            ),
+            ("AllAlpha=true AllAlpha=false", "AllAlpha=true"),
+        ] {
+            assert_eq!(read(repeated), Ok(read(once).expect("valid")), "{repeated}");
+        }
+    }
+
+    #[test]
+    fn every_gate_has_an_effect_or_a_warning_or_is_refused() {
+        for (name, _) in GATES {
+            let outcomes = [true, false].map(|on| {
+                let mut given = Given::new(TABLE);
+                let taken = given.take(FLAG, &format!("{name}={on}"), Origin::Flag);
+                assert_eq!(taken, Ok(true));
+                let config = crate::serve::config::build(&given, "keystead");
+                let warnings = config
+                    .as_ref()
+                    .map(|config| crate::serve::config::warnings(&given, config));
+                let warned = warnings.is_ok_and(|all| all.iter().any(|it| it.contains(name)));
+                (format!("{config:?}"), warned)
+            });
+            let [(on, warned), (off, _)] = outcomes;
+            assert!(warned || on != off, "{name} is silently ignored");
+        }
+    }
 
     #[test]
     fn unknown_gates_and_gates_for_missing_features_are_refused() {
@@ -244,6 +315,7 @@ mod tests {
             initial_corrupt_check: true,
             compact_hash_check: true,
             lease_checkpoint: true,
+            set_member_local_addr: true,
             lease_checkpoint_persist: true,
         };
         assert_eq!(read("AllAlpha=true"), Ok(all));

@@ -27,10 +27,15 @@ pub const FLAGS: &[Flag] = &[
 /// # Errors
 /// An origin is not a URL. As in etcd, it must have a port.
 pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
-    config.cors = given.parse("cors", |text| match text {
-        "" | "*" => Ok(Vec::new()),
-        urls => Ok(url::list(urls)?.iter().map(Url::to_string).collect()),
+    let mut origins = Vec::new();
+    given.parse("cors", |text| match text {
+        "" | "*" => {
+            origins.clear();
+            Ok(())
+        }
+        urls => url::replace(&mut origins, urls),
     })?;
+    config.cors = origins.iter().map(Url::to_string).collect();
     let hosts = given.text("host-whitelist").into_iter();
     let hosts = hosts.flat_map(|hosts| hosts.split(','));
     config.host_whitelist = hosts.map(str::to_owned).collect();

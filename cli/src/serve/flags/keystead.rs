@@ -90,6 +90,15 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
     Ok(())
 }
 
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let is_off = config.lease_checkpoint_interval.is_none();
+    given.unused(
+        is_off.then_some("lease-checkpoint-interval"),
+        "without the feature gate LeaseCheckpoint",
+    )
+}
+
 /// The version must have three numbers, because kube-apiserver parses it.
 fn check_version(version: &str) -> Result<(), String> {
     let numbers: Vec<_> = version.split('.').map(str::parse::<u32>).collect();

@@ -1,6 +1,7 @@
 //! The flags about the log, and about the metrics and warnings for slow requests.
 
 use keystead_server::Config;
+use keystead_server::config::WarnAfter;
 
 use crate::serve::flag::{Flag, derived, field, flag, renamed};
 use crate::serve::given::{Given, Refusal};
@@ -69,9 +70,30 @@ fn default_rotation() -> String {
     )
 }
 
-/// Sets the extent of the metrics. As in etcd, any value but `extensive` means `basic`.
+/// Sets the extent of the metrics. As in etcd, any value but `extensive` means `basic`, and a limit
+/// of 0 for requests means the default.
 pub fn apply(given: &Given, config: &mut Config) {
     config.extensive_metrics = given.get("metrics") == Some("extensive");
+    if config.warn_after.unary.is_zero() {
+        config.warn_after.unary = WarnAfter::default().unary;
+    }
+}
+
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let is_whole = given.switch("enable-log-rotation") == Ok(false);
+    let is_basic = !config.extensive_metrics;
+    [
+        given.unused(
+            is_whole.then_some("log-rotation-config-json"),
+            "without --enable-log-rotation",
+        ),
+        given.unused(
+            is_basic.then_some("metrics"),
+            "unless it is basic or extensive",
+        ),
+    ]
+    .concat()
 }
 
 /// Returns the options of the log. `usual` has those that no flag sets.

@@ -144,6 +144,16 @@ pub fn apply(given: &Given, suffix: &str, config: &mut Config) -> Result<(), Ref
     Ok(())
 }
 
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given) -> Vec<String> {
+    let (interval, timeout) = ("grpc-keepalive-interval", "grpc-keepalive-timeout");
+    let unused = |name, other| {
+        let is_zero = given.parse(other, value::duration) == Ok(Duration::ZERO);
+        given.unused(is_zero.then_some(name), &format!("while --{other} is 0"))
+    };
+    [unused(interval, timeout), unused(timeout, interval)].concat()
+}
+
 fn listen(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     let clients = urls(given, "listen-client-urls")?;
     let http = urls(given, "listen-client-http-urls")?;

@@ -74,6 +74,13 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// Returns warnings about flags that have no effect with the others.
+pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+    let names = FLAGS.iter().map(|flag| flag.name);
+    let names = names.filter(|name| config.traces.is_none() && name.starts_with("distributed-"));
+    given.unused(names, "without --enable-distributed-tracing")
+}
+
 fn traces(given: &Given) -> Result<Option<Traces>, Refusal> {
     let rate = given.parse("distributed-tracing-sampling-rate", value::integer)?;
     if !given.switch("enable-distributed-tracing")? {

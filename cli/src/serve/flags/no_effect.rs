@@ -3,7 +3,7 @@
 use crate::serve::flag::{Flag, no_effect};
 use crate::serve::value::Kind;
 
-const NO_BBOLT: &str = "the store is not bbolt";
+pub const NO_BBOLT: &str = "the store is not bbolt";
 const NO_WAL_COUNT: &str =
     "the size of the log is limited in bytes, and old segments are removed after every flush";
 const ALWAYS_ON: &str = "it is always on";

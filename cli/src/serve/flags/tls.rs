@@ -212,6 +212,21 @@ const PEERS: Side = Side {
     directory: "fixtures/peer",
 };
 
+impl Side {
+    /// The flags that are read only together with the files of a certificate.
+    fn file_flags(&self) -> [&'static str; 7] {
+        [
+            self.dialling_cert,
+            self.dialling_key,
+            self.cert_auth,
+            self.trusted_ca,
+            self.crl,
+            self.allowed_cn,
+            self.allowed_hostname,
+        ]
+    }
+}
+
 /// Sets the TLS settings for clients and for members. Generated certificates are stored in the data
 /// directory, which must be set.
 ///
@@ -283,24 +298,23 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
 
 /// Returns warnings for the log about flags without effect.
 pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings = unused(given, config);
     let sides = [
         (&CLIENTS, &config.client_tls, &config.listen_client),
         (&PEERS, &config.peer_tls, &config.listen_peer),
     ];
     for (side, settings, listened) in sides {
-        let Some(settings) = settings else { continue };
+        let Some(settings) = settings else {
+            let why = format!("without --{} and --{}", side.cert, side.key);
+            warnings.extend(given.unused(side.file_flags(), &why));
+            continue;
+        };
         if settings.trusts_any_server {
-            let ignored = [side.cert_auth, side.trusted_ca, side.crl];
-            let ignored = ignored
-                .into_iter()
-                .filter(|name| given.text(name).is_some());
-            warnings.extend(ignored.map(|name| {
-                format!(
-                    "--{name} has no effect with --{}, as in etcd: certificates are not verified",
-                    side.auto
-                )
-            }));
+            let why = format!(
+                "with --{}, as in etcd: certificates are not verified",
+                side.auto
+            );
+            warnings.extend(given.unused(side.file_flags(), &why));
         } else if given.switch(side.auto) == Ok(true) {
             warnings.push(format!("ignoring --{} since certs given", side.auto));
         }
@@ -323,6 +337,29 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
                 format!("--cipher-suites: {suite} is not offered because it is not secure")
             }),
     );
+    warnings
+}
+
+/// Returns warnings about the flags that [`Side::file_flags`] does not cover.
+fn unused(given: &Given, config: &Config) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let client = config.client_tls.as_ref();
+    if client.is_some_and(|tls| tls.dialling_identity.is_some()) {
+        let names = [CLIENTS.dialling_cert, CLIENTS.dialling_key];
+        warnings.extend(given.unused(names, "here: a member opens no TLS connection to itself"));
+    }
+    if config.peer_tls.is_none() {
+        let names = ["peer-skip-client-san-verification"];
+        warnings.extend(given.unused(names, "without certificates for members"));
+        if client.is_none() {
+            let names = ["cipher-suites", "tls-min-version", "tls-max-version"];
+            warnings.extend(given.unused(names, "without certificates"));
+        }
+    }
+    if config.self_signed.is_empty() {
+        let names = ["self-signed-cert-validity"];
+        warnings.extend(given.unused(names, "without --auto-tls or --peer-auto-tls"));
+    }
     warnings
 }
 
