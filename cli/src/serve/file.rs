@@ -5,11 +5,18 @@
 //! counts as absent. Values must have the flag's type. A duration is a number of nanoseconds, or a
 //! text such as `5s`.
 
+use std::fs::File;
+use std::io::Read;
+
 use serde_json::{Map, Number, Value};
 
 use crate::serve::flags::{CONFIG_FILE, TABLE, VERSION};
 use crate::serve::given::{Given, Origin, Refusal};
 use crate::serve::value::Kind;
+use crate::serve::yaml;
+
+/// The largest file. etcd's sample, which explains every option, has 4 KiB.
+const MAX_FILE_BYTES: usize = 256 << 10;
 
 /// The flag that each key of an object sets.
 type Keys = &'static [(&'static str, &'static str)];
@@ -97,9 +104,16 @@ const SNAPSHOT_ENTRIES: (&str, &str) = (
 /// Reads the file.
 ///
 /// # Errors
-/// The file cannot be read, is not YAML, or has a value of the wrong type.
+/// The file cannot be read, is too large, is not YAML, or has a value of the wrong type.
 pub fn read(path: &str) -> Result<Given, Refusal> {
-    let bytes = std::fs::read(path).map_err(|error| format!("open {path}: {error}"))?;
+    let mut bytes = Vec::new();
+    let file = File::open(path).map(|file| file.take(MAX_FILE_BYTES as u64 + 1));
+    let read = file.and_then(|mut file| file.read_to_end(&mut bytes));
+    read.map_err(|error| format!("open {path}: {error}"))?;
+    if bytes.len() > MAX_FILE_BYTES {
+        let limit = MAX_FILE_BYTES >> 10;
+        return Err(format!("{path}: a configuration file may have at most {limit} KiB").into());
+    }
     let text = decode(&bytes).ok_or_else(|| format!("{path}: neither UTF-8 nor UTF-16"))?;
     let mut given = parse(&text).map_err(|refusal| match refusal {
         Refusal::Invalid(sentence) | Refusal::Usage(sentence) => {
@@ -127,15 +141,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
 
 fn parse(text: &str) -> Result<Given, Refusal> {
     let mut given = Given::new(TABLE);
-    let not_yaml = |error: yaml_serde::Error| {
-        // They look like spaces, and come with text that was copied from a web page.
-        let hint = match text.contains('\u{a0}') {
-            true => "; the file has no-break spaces, which must be replaced by spaces",
-            false => "",
-        };
-        format!("not YAML: {error}{hint}")
-    };
-    match yaml_serde::from_str(text).map_err(not_yaml)? {
+    match yaml::parse(text)? {
         Value::Null => {}
         Value::Object(options) => take_all(&mut given, options)?,
         _ => return Err("not a map of options".to_owned().into()),
@@ -206,10 +212,12 @@ fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), R
 }
 
 /// Whether the value means the default: null, or an empty text for a flag that cannot be empty.
-/// Templates write these for an option that was left out.
+/// Templates write these for an option that was left out. As in etcd, so does a validity of 0.
 fn is_default(kind: Kind, name: &str, value: &Value) -> bool {
     let is_text = matches!(kind, Kind::Text) && name != "initial-cluster-state";
-    value.is_null() || (!is_text && value.as_str().is_some_and(|text| text.trim().is_empty()))
+    value.is_null()
+        || (name == "self-signed-cert-validity" && *value == 0)
+        || (!is_text && value.as_str().is_some_and(|text| text.trim().is_empty()))
 }
 
 /// Converts a value to the text of a flag. None if it has another type. Quoted numbers and booleans
@@ -217,11 +225,11 @@ fn is_default(kind: Kind, name: &str, value: &Value) -> bool {
 /// number.
 fn as_flag(kind: Kind, value: &Value) -> Option<String> {
     match (kind, value) {
-        (Kind::Duration, Value::String(text)) if text.trim().parse::<u64>().is_ok() => {
-            Some(format!("{}ns", text.trim()))
-        }
         (Kind::Unsigned | Kind::Integer | Kind::Duration, Value::String(text)) => {
-            Some(text.trim().to_owned())
+            match yaml::number(text.trim()) {
+                Some(number) => as_flag(kind, &Value::Number(number)),
+                None => Some(text.trim().to_owned()),
+            }
         }
         (Kind::Text, Value::Number(number)) if !number.is_f64() => Some(number.to_string()),
         (Kind::Text | Kind::Urls, Value::String(text)) => Some(text.clone()),
@@ -238,13 +246,8 @@ fn as_flag(kind: Kind, value: &Value) -> Option<String> {
 }
 
 fn whole(number: &Number) -> Option<String> {
-    /// Up to this number, an `f64` represents every whole number exactly.
-    const EXACT: f64 = 9_007_199_254_740_992.0;
     match number.as_f64() {
-        Some(float) if number.is_f64() => {
-            let is_whole = float.fract() == 0.0 && float.abs() <= EXACT;
-            is_whole.then(|| format!("{float:.0}"))
-        }
+        Some(float) if number.is_f64() => (float.fract() == 0.0).then(|| float.to_string()),
         _ => Some(number.to_string()),
     }
 }
@@ -344,6 +347,51 @@ mod tests {
             }
         }
         assert_eq!(decode(b"name: \xe9"), None);
+    }
+
+    #[test]
+    fn numbers_are_read_as_in_yaml_1_1() {
+        for (written, number) in [
+            ("8_589_934_592", "8589934592"),
+            ("1__0_", "10"),
+            ("+1_0", "10"),
+            ("0x_1F", "31"),
+            ("0X1f", "31"),
+            ("0b1_1", "3"),
+            ("0o17", "15"),
+            ("017", "15"),
+            ("019", "19"),
+            ("1_0.0", "10"),
+            ("1_0e2", "1000"),
+            ("1e17", "100000000000000000"),
+        ] {
+            let text = format!("quota-backend-bytes: {written}\ncorrupt-check-time: {written}");
+            let given = parse(&text).expect(written);
+            assert_eq!(given.get("quota-backend-bytes"), Some(number), "{written}");
+            assert_eq!(
+                given.get("corrupt-check-time"),
+                Some(&*format!("{number}ns"))
+            );
+        }
+        for written in ["_1", "1_0.5", "1:30", "inf", "1e30"] {
+            assert!(
+                parse(&format!("quota-backend-bytes: {written}")).is_err(),
+                "{written}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_file_above_the_size_limit_is_refused() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let path = file.path().to_str().expect("a name of text");
+        std::fs::write(path, "#".repeat(MAX_FILE_BYTES)).expect("written");
+        read(path).expect("not above the limit");
+        std::fs::write(path, "#".repeat(MAX_FILE_BYTES + 1)).expect("written");
+        for path in [path, "/dev/zero"] {
+            let sentence = format!("{path}: a configuration file may have at most 256 KiB");
+            assert_eq!(read(path).map(drop), Err(Refusal::Invalid(sentence)));
+        }
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod logging;
 mod rotation;
 pub mod url;
 pub mod value;
+mod yaml;
 
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;

@@ -93,8 +93,8 @@ pub fn duration(text: &str) -> Result<std::time::Duration, String> {
     duration::parse(text).map_err(|_| "parse error".to_owned())
 }
 
-/// Parses digits after Go's prefixes `0x`, `0b`, `0o` and `0`. Numbers with a prefix may contain
-/// `_` between digits.
+/// Parses digits after Go's prefixes `0x`, `0b`, `0o` and `0`. A single `_` may stand before any digit
+/// except at the start.
 fn magnitude(text: &str) -> Result<u64, String> {
     let lower = text.to_ascii_lowercase();
     let (digits, radix) = match lower.as_bytes() {
@@ -104,12 +104,9 @@ fn magnitude(text: &str) -> Result<u64, String> {
         [b'0', _, ..] => (&lower[1..], 8),
         _ => (lower.as_str(), 10),
     };
-    let plain = if radix == 10 {
-        digits.to_owned()
-    } else {
-        digits.replace('_', "")
-    };
-    if plain.starts_with(['+', '-']) {
+    let plain = digits.replace('_', "");
+    let has_stray_underscore = text.starts_with('_') || text.ends_with('_') || text.contains("__");
+    if has_stray_underscore || plain.starts_with(['+', '-']) {
         return Err("parse error".to_owned());
     }
     u64::from_str_radix(&plain, radix).map_err(|error| match error.kind() {
@@ -136,11 +133,14 @@ mod tests {
             ("0o17", 15),
             ("017", 15),
             ("0x1_000", 4096),
+            ("1_000", 1000),
             ("0", 0),
         ] {
             assert_eq!(unsigned(text), Ok(value), "{text}");
         }
-        for text in ["", "-1", "+1", "1.5", "many", "1_000", "0x", "0x-1", "09"] {
+        for text in [
+            "", "-1", "+1", "1.5", "many", "_1", "1_", "1__0", "0_x1", "0x", "0x-1", "09",
+        ] {
             assert_eq!(unsigned(text), Err("parse error".to_owned()), "{text}");
         }
         assert_eq!(
