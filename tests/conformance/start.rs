@@ -1,5 +1,7 @@
 //! Starting a member: exit codes and messages of refused settings, the configuration file, Unix sockets.
 
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -309,6 +311,31 @@ async fn a_unix_socket_is_replaced_after_a_crash_and_removed_after_a_stop() {
 
 /// How long a member may take to start or to stop.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+#[tokio::test]
+async fn the_service_manager_is_told_of_the_start_through_a_file_or_an_abstract_socket() {
+    for kind in BOTH {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("notify").display().to_string();
+        for (name, address) in [
+            (path.clone(), SocketAddr::from_pathname(&path)),
+            (format!("@{path}"), SocketAddr::from_abstract_name(&path)),
+        ] {
+            let manager = UnixDatagram::bind_addr(&address.expect("short enough")).expect("bound");
+            manager.set_read_timeout(Some(TIMEOUT)).expect("set");
+            let Some(_server) = Server::start(kind, &[], &[("NOTIFY_SOCKET", &name)]).await else {
+                break;
+            };
+            let mut message = [0; 64];
+            let length = manager.recv(&mut message).expect("a message in time");
+            assert_eq!(
+                message[..length].trim_ascii(),
+                b"READY=1",
+                "{kind:?} {name}"
+            );
+        }
+    }
+}
 
 #[tokio::test]
 async fn a_member_can_stop_when_its_standard_input_closes() {

@@ -13,6 +13,7 @@ mod flags;
 mod given;
 mod greeting;
 mod logging;
+mod notify;
 mod rotation;
 pub mod url;
 pub mod value;
@@ -200,7 +201,7 @@ fn run(start: Start) -> ExitCode {
     if let Some(greeting) = &start.greeting {
         greeting.print_ready(member.client_addresses());
     }
-    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+    if let Err(error) = notify::ready() {
         warn!(%error, "could not notify the service manager that the member is ready");
     }
     let was_removed = member.was_removed();
