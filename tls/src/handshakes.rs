@@ -169,10 +169,14 @@ impl Socket {
         })
     }
 
-    /// Returns the client's address, or None for a Unix socket.
+    /// Returns the client's address, or None for a Unix socket. A client of IPv4 has an address of
+    /// IPv4, also at a listener for both families.
     pub fn remote_address(&self) -> Option<SocketAddr> {
         match self {
-            Self::Tcp(socket) => socket.peer_addr().ok(),
+            Self::Tcp(socket) => {
+                let address = socket.peer_addr().ok()?;
+                Some((address.ip().to_canonical(), address.port()).into())
+            }
             Self::Unix(_) => None,
         }
     }

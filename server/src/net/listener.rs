@@ -4,7 +4,9 @@
 
 use std::fs;
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdTcpListener, TcpStream as StdTcpStream};
+use std::net::{
+    Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdTcpListener, TcpStream as StdTcpStream,
+};
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixListener as StdUnixListener;
 use std::path::{Path, PathBuf};
@@ -69,6 +71,9 @@ impl Bound {
 /// Binds every address. A socket file without a listener was left by a killed member and is
 /// replaced. With `share_ports`, other processes may listen on the same ports.
 ///
+/// As in Go, `0.0.0.0` and `[::]` each accept both IPv4 and IPv6, unless `addresses` has the same port
+/// in the other family.
+///
 /// # Errors
 /// The first address that could not be bound, and the reason.
 pub fn bind(addresses: &[Listen], share_ports: bool) -> Result<Bound, (ListenAddress, io::Error)> {
@@ -82,7 +87,7 @@ pub fn bind(addresses: &[Listen], share_ports: bool) -> Result<Bound, (ListenAdd
     } in addresses
     {
         let (listener, local) =
-            listen(address, share_ports).map_err(|error| (address.clone(), error))?;
+            listen(address, addresses, share_ports).map_err(|error| (address.clone(), error))?;
         bound.listeners.push((listener, *encryption));
         bound.addresses.push(local);
     }
@@ -148,12 +153,23 @@ fn prepared(socket: TcpStream) -> io::Result<StdTcpStream> {
     socket.into_std()
 }
 
-fn listen(address: &ListenAddress, share_ports: bool) -> io::Result<(Listener, ListenAddress)> {
+fn listen(
+    address: &ListenAddress,
+    all: &[Listen],
+    share_ports: bool,
+) -> io::Result<(Listener, ListenAddress)> {
     match address {
         ListenAddress::Tcp(address) => {
-            let listener = listen_tcp(*address, share_ports)?;
-            let local = ListenAddress::Tcp(listener.local_addr()?);
-            Ok((Listener::Tcp(listener), local))
+            let listener = if address.ip().is_unspecified() && !has_twin(*address, all) {
+                listen_everywhere(address.port(), |address| {
+                    listen_tcp(address, false, share_ports)
+                })?
+            } else {
+                listen_tcp(*address, address.ip().is_unspecified(), share_ports)?
+            };
+            let mut local = *address;
+            local.set_port(listener.local_addr()?.port());
+            Ok((Listener::Tcp(listener), ListenAddress::Tcp(local)))
         }
         ListenAddress::Unix(path) => {
             remove_stale(path)?;
@@ -164,9 +180,33 @@ fn listen(address: &ListenAddress, share_ports: bool) -> io::Result<(Listener, L
     }
 }
 
-fn listen_tcp(address: SocketAddr, share_port: bool) -> io::Result<StdTcpListener> {
+/// Whether another address has the same port in the other family. Port 0 is a new port each time.
+fn has_twin(address: SocketAddr, all: &[Listen]) -> bool {
+    address.port() != 0
+        && all.iter().any(|other| {
+            matches!(other.address, ListenAddress::Tcp(other)
+            if other.port() == address.port() && other.is_ipv4() != address.is_ipv4())
+        })
+}
+
+/// Listens on all addresses of both families, or on those of IPv4 if the system offers no IPv6.
+fn listen_everywhere<T>(port: u16, listen: impl Fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
+    match listen((Ipv6Addr::UNSPECIFIED, port).into()) {
+        // If the port is taken, clients that prefer IPv6 would reach another program.
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            listen((Ipv4Addr::UNSPECIFIED, port).into())
+        }
+        result => result,
+    }
+}
+
+fn listen_tcp(address: SocketAddr, only_v6: bool, share_port: bool) -> io::Result<StdTcpListener> {
     let domain = Domain::for_address(address);
     let socket = RawSocket::new(domain, Type::STREAM, Some(Protocol::TCP))?;
+    if address.is_ipv6() {
+        // The system's default depends on `net.ipv6.bindv6only`.
+        socket.set_only_v6(only_v6)?;
+    }
     // This lets a restarted member bind its port while old connections are in TIME_WAIT.
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(share_port)?;
@@ -242,6 +282,20 @@ mod tests {
         let refused = bind(std::slice::from_ref(&same), false).err();
         assert_eq!(refused.expect("refused").1.kind(), io::ErrorKind::AddrInUse);
         bind(&[same], true).expect("bound beside the first listener");
+    }
+
+    #[test]
+    fn all_addresses_are_those_of_ipv4_on_a_system_without_ipv6() {
+        for (refusal, expected) in [
+            (io::ErrorKind::Unsupported, Some("0.0.0.0:7".to_owned())),
+            (io::ErrorKind::AddrInUse, None),
+        ] {
+            let bound = listen_everywhere(7, |address| match address {
+                SocketAddr::V4(_) => Ok(address.to_string()),
+                SocketAddr::V6(_) => Err(refusal.into()),
+            });
+            assert_eq!(bound.ok(), expected);
+        }
     }
 
     #[test]
