@@ -4,6 +4,7 @@
 mod auth;
 mod cluster;
 mod compaction;
+mod deployments;
 mod election;
 mod gateway_json;
 mod gateway_permissions;
