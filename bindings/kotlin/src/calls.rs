@@ -11,18 +11,9 @@ use keystead_facade::{Completions, Op, Result};
 use rustix::event::{PollFd, PollFlags, poll};
 
 use crate::arguments::Arguments;
-use crate::method;
+use crate::method::{Settled, Submit, caught};
 use crate::objects;
 use crate::reply::Reply;
-
-/// The result of a call, which the waiting thread writes into a reply.
-pub(crate) struct Settled {
-    pub(crate) token: i64,
-    pub(crate) write: Write,
-}
-
-/// Writes a result into a reply, or returns the call's error.
-type Write = Box<dyn FnOnce(&mut Reply<'_>) -> Result<()> + Send>;
 
 struct Calls {
     replies: Arc<Completions<Settled>>,
@@ -53,8 +44,11 @@ impl Calls {
 }
 
 /// Handles packed requests. Each has a token, the name of a method, and its arguments. The names `cancel` and `close` end the call with the
-/// token, and the object whose handle is in its place.
-pub(crate) fn submit(requests: &[u8]) {
+/// token, and the object whose handle is in its place. `prepare` turns every other name into a call.
+pub(crate) fn submit(
+    requests: &[u8],
+    prepare: impl Fn(&str, &mut Arguments<'_>) -> Box<dyn Submit>,
+) {
     let mut requests = Arguments::new(requests);
     // Held for all of them, so that no reply is written before its call is known here.
     let mut running = CALLS.running.lock();
@@ -72,7 +66,7 @@ pub(crate) fn submit(requests: &[u8]) {
                 }
             }
             "close" => closed.push(token),
-            _ => match method::prepare(name, &mut request).submit(&CALLS.replies, token) {
+            _ => match prepare(name, &mut request).submit(&CALLS.replies, token) {
                 Ok(op) => {
                     running.insert(token, op);
                 }
@@ -116,7 +110,7 @@ pub(crate) fn wait() -> Vec<u8> {
         settled.retain(|settled| running.remove(&settled.token).is_some());
         drop(running);
         for Settled { token, write } in settled {
-            Reply::write(&mut replies, token, |reply| method::caught(|| write(reply)));
+            Reply::write(&mut replies, token, |reply| caught(|| write(reply)));
         }
     }
     replies

@@ -4,13 +4,13 @@
 use crate::arguments::Arguments;
 use crate::blocks;
 use crate::calls;
-use crate::method;
+use crate::dispatch;
 use crate::reply::Reply;
 
 /// Starts the calls of some packed requests. Their replies come from `wait_for_replies`.
 #[uniffi::export]
 fn submit_requests(requests: i64) {
-    calls::submit(&blocks::take(requests));
+    calls::submit(&blocks::take(requests), dispatch::prepare);
 }
 
 /// Blocks until there are replies and returns all of them.
@@ -25,6 +25,6 @@ fn run_method(request: i64) -> i64 {
     let request = blocks::take(request);
     let mut request = Arguments::new(&request);
     let mut replies = Vec::new();
-    Reply::write(&mut replies, 0, |reply| method::run(&mut request, reply));
+    Reply::write(&mut replies, 0, |reply| dispatch::run(&mut request, reply));
     blocks::lend(replies)
 }

@@ -17,6 +17,7 @@ mod cache;
 mod calls;
 mod client;
 mod cluster;
+mod dispatch;
 mod election;
 mod exports;
 mod job;

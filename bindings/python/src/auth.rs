@@ -1,12 +1,13 @@
 //! Users, roles and permissions.
 
+use keystead_facade as facade;
 use keystead_facade::words::Word as _;
 use keystead_facade::{Access, Permission};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::list;
+use crate::answer::{answers, list};
 use crate::args::{Data, keys, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -101,11 +102,19 @@ impl Client {
 }
 
 /// The permissions of a role as tuples: access, first key, end of the range.
-pub(crate) fn permissions(py: Python<'_>, permissions: Vec<Permission>) -> PyResult<Py<PyAny>> {
+fn permissions(py: Python<'_>, permissions: Vec<Permission>) -> PyResult<Py<PyAny>> {
     let each = permissions.into_iter().map(|permission| {
         let key = PyBytes::new(py, &permission.keys.key);
         let end = PyBytes::new(py, &permission.keys.end);
         (permission.access.word(), key, end).into_py_any(py)
     });
     list(py, each.collect::<PyResult<_>>()?)
+}
+
+answers! {
+    facade::AuthStatus => |_, it| (it.enabled, it.auth_revision);
+    facade::User => |_, it| it.roles;
+    facade::Users => |_, it| it.users;
+    facade::Role => |py, it| permissions(py, it.permissions)?;
+    facade::Roles => |_, it| it.roles;
 }

@@ -6,7 +6,7 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 
-use crate::answer::list;
+use crate::answer::{answers, list};
 use crate::args::{self, Data, Length, Natural, count, keys, one_key};
 use crate::call::Call;
 use crate::client::Client;
@@ -126,7 +126,7 @@ fn view(py: Python<'_>, view: CacheView) -> PyResult<View> {
 }
 
 /// Notices as tuples: the kind, the revision, and keys or changes. Skips kinds that a newer client adds.
-pub(crate) fn cache_notices(py: Python<'_>, notices: Vec<CacheNotice>) -> PyResult<Py<PyAny>> {
+fn cache_notices(py: Python<'_>, notices: Vec<CacheNotice>) -> PyResult<Py<PyAny>> {
     let mut each = Vec::with_capacity(notices.len());
     for notice in notices {
         each.push(match notice {
@@ -141,4 +141,9 @@ pub(crate) fn cache_notices(py: Python<'_>, notices: Vec<CacheNotice>) -> PyResu
         });
     }
     list(py, each)
+}
+
+answers! {
+    Vec<facade::CacheNotice> => |py, it| cache_notices(py, it)?;
+    facade::Cache => |_, it| Cache::from(it);
 }

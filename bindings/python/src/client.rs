@@ -7,6 +7,7 @@ use keystead_facade as facade;
 use keystead_facade::{Connect, call_options};
 use pyo3::prelude::*;
 
+use crate::answer::answers;
 use crate::args::{Data, Length, refused};
 use crate::call::Call;
 
@@ -140,4 +141,8 @@ fn script(py: Python<'_>) -> Option<String> {
 
 fn length(length: Option<Length>) -> Option<Duration> {
     length.map(|Length(length)| length)
+}
+
+answers! {
+    facade::Client => |_, it| Client::from(it);
 }

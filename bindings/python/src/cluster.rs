@@ -1,10 +1,11 @@
 //! Cluster membership.
 
+use keystead_facade as facade;
 use keystead_facade::Member;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
-use crate::answer::list;
+use crate::answer::{answers, list};
 use crate::args::MemberId;
 use crate::call::Call;
 use crate::client::Client;
@@ -32,12 +33,12 @@ impl Client {
     }
 }
 
-pub(crate) fn members(py: Python<'_>, members: Vec<Member>) -> PyResult<Py<PyAny>> {
+fn members(py: Python<'_>, members: Vec<Member>) -> PyResult<Py<PyAny>> {
     let each = members.into_iter().map(|it| member(py, it));
     list(py, each.collect::<PyResult<_>>()?)
 }
 
-pub(crate) fn member(py: Python<'_>, member: Member) -> PyResult<Py<PyAny>> {
+fn member(py: Python<'_>, member: Member) -> PyResult<Py<PyAny>> {
     let Member {
         id,
         name,
@@ -46,4 +47,9 @@ pub(crate) fn member(py: Python<'_>, member: Member) -> PyResult<Py<PyAny>> {
         is_learner,
     } = member;
     (id, name, peer_urls, client_urls, is_learner).into_py_any(py)
+}
+
+answers! {
+    facade::Members => |py, it| members(py, it.members)?;
+    facade::AddedMember => |py, it| member(py, it.member)?;
 }

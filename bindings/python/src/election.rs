@@ -1,13 +1,17 @@
 //! Elections.
 
 use keystead_facade as facade;
+use keystead_facade::LeaderEvent;
+use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
+use crate::answer::answers;
 use crate::args::{Data, Length, Ttl};
 use crate::call::Call;
 use crate::client::Client;
 use crate::lock::{by, name};
+use crate::records::KeyValue;
 use crate::session::Session;
 
 /// An election by name.
@@ -60,5 +64,17 @@ impl LeaderObserver {
     #[pyo3(signature = (timeout))]
     fn next(&self, timeout: Option<Length>) -> Call {
         self.0.next(timeout.map(|limit| limit.0)).into()
+    }
+}
+
+answers! {
+    facade::LeaderEvent => |py, it| leader(py, it)?;
+}
+
+fn leader(py: Python<'_>, event: LeaderEvent) -> PyResult<Py<PyAny>> {
+    match event {
+        LeaderEvent::Leader(kv) => ("leader", Some(KeyValue::from(kv))).into_py_any(py),
+        LeaderEvent::NoLeader => ("no_leader", py.None()).into_py_any(py),
+        LeaderEvent::Disconnected => ("disconnected", py.None()).into_py_any(py),
     }
 }

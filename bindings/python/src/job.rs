@@ -8,7 +8,7 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::list;
+use crate::answer::{answers, list};
 use crate::args::{Data, Length, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -48,7 +48,7 @@ impl JobRun {
 }
 
 /// The fields of `LockQueue`.
-pub(crate) fn locks(py: Python<'_>, locks: &[LockQueue]) -> PyResult<Py<PyAny>> {
+fn locks(py: Python<'_>, locks: &[LockQueue]) -> PyResult<Py<PyAny>> {
     let clients = |clients: &[LockClient]| {
         let each = clients.iter().map(|client| {
             let process = client.process.as_ref().map(process);
@@ -65,7 +65,7 @@ pub(crate) fn locks(py: Python<'_>, locks: &[LockQueue]) -> PyResult<Py<PyAny>> 
 }
 
 /// The fields of `JobStatus`.
-pub(crate) fn jobs(py: Python<'_>, jobs: &[JobStatus]) -> PyResult<Py<PyAny>> {
+fn jobs(py: Python<'_>, jobs: &[JobStatus]) -> PyResult<Py<PyAny>> {
     let each = jobs.iter().map(|job| {
         let (state, result) = match &job.state {
             JobState::Running => ("running", None),
@@ -88,4 +88,10 @@ fn process(process: &Process) -> (&str, &str, u32, f64) {
     let since = process.since.duration_since(UNIX_EPOCH);
     let since = since.unwrap_or_default().as_secs_f64();
     (&process.host, &process.program, process.pid, since)
+}
+
+answers! {
+    facade::JobRun => |_, it| JobRun::from(it);
+    Vec<facade::LockQueue> => |py, it| locks(py, &it)?;
+    Vec<facade::JobStatus> => |py, it| jobs(py, &it)?;
 }

@@ -5,6 +5,7 @@ use keystead_facade::arguments;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
+use crate::answer::answers;
 use crate::args::{Data, LeaseId, Length, Ttl, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -125,4 +126,8 @@ impl Guard {
     fn release(&self) -> Call {
         self.0.release().into()
     }
+}
+
+answers! {
+    facade::Guard => |_, it| Guard::from(it);
 }

@@ -9,7 +9,7 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::list;
+use crate::answer::{answers, list};
 use crate::args::{MemberId, Natural, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -51,7 +51,7 @@ impl Client {
     }
 }
 
-pub(crate) fn status(py: Python<'_>, status: facade::Status) -> PyResult<Py<PyAny>> {
+fn status(py: Python<'_>, status: facade::Status) -> PyResult<Py<PyAny>> {
     let sizes = (
         status.db_size_bytes,
         status.db_size_in_use_bytes,
@@ -76,12 +76,12 @@ pub(crate) fn status(py: Python<'_>, status: facade::Status) -> PyResult<Py<PyAn
         .into_py_any(py)
 }
 
-pub(crate) fn hash(hash: &facade::Hash) -> (Header, u32, i64, i64) {
+fn hash(hash: &facade::Hash) -> (Header, u32, i64, i64) {
     let header = Header::from(hash.header);
     (header, hash.hash, hash.compact_revision, hash.revision)
 }
 
-pub(crate) fn alarms(py: Python<'_>, alarms: facade::Alarms) -> PyResult<Py<PyAny>> {
+fn alarms(py: Python<'_>, alarms: facade::Alarms) -> PyResult<Py<PyAny>> {
     let each = alarms
         .alarms
         .into_iter()
@@ -89,7 +89,14 @@ pub(crate) fn alarms(py: Python<'_>, alarms: facade::Alarms) -> PyResult<Py<PyAn
     list(py, each.collect::<PyResult<_>>()?)
 }
 
-pub(crate) fn snapshot(py: Python<'_>, saved: facade::SavedSnapshot) -> PyResult<Py<PyAny>> {
+fn snapshot(py: Python<'_>, saved: facade::SavedSnapshot) -> PyResult<Py<PyAny>> {
     let digest = PyBytes::new(py, &saved.digest);
     (saved.size_bytes, digest, saved.version).into_py_any(py)
+}
+
+answers! {
+    facade::Status => |py, it| status(py, it)?;
+    facade::Hash => |_, it| hash(&it);
+    facade::Alarms => |py, it| alarms(py, it)?;
+    facade::SavedSnapshot => |py, it| snapshot(py, it)?;
 }

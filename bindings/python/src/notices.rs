@@ -7,6 +7,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyString, PyTuple, PyType};
 
+use crate::answer::answers;
 use crate::args::refused;
 use crate::errors::to_exception;
 use crate::records::{KeyValue, kvs, leaf, record, reduce};
@@ -159,7 +160,7 @@ pub(crate) struct Diff {
 record!(Diff: "cause", "revision", "events", "last");
 
 /// A list of notices. Skips kinds that a newer client adds.
-pub(crate) fn notices(py: Python<'_>, notices: Vec<Notice>) -> PyResult<Py<PyAny>> {
+fn notices(py: Python<'_>, notices: Vec<Notice>) -> PyResult<Py<PyAny>> {
     let each = notices
         .into_iter()
         .filter_map(|it| notice(py, it).transpose());
@@ -234,4 +235,8 @@ pub(crate) fn events(py: Python<'_>, events: Vec<facade::Event>) -> PyResult<Py<
     let each = events.into_iter().map(|event| leaf(py, Event::from(event)));
     let each: Vec<Py<Event>> = each.collect::<PyResult<_>>()?;
     Ok(PyList::new(py, each)?.unbind())
+}
+
+answers! {
+    Vec<facade::Notice> => |py, it| notices(py, it)?;
 }

@@ -7,6 +7,7 @@ use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple, PyType};
 
+use crate::answer::answers;
 use crate::args::Data;
 
 /// Formats a record as `Name(field=value, ..)`, like a Python dataclass.
@@ -384,10 +385,22 @@ pub(crate) fn byte_strings(py: Python<'_>, strings: &[Bytes]) -> PyResult<Py<PyL
 }
 
 /// A list of pairs of byte strings.
-pub(crate) fn byte_pairs(py: Python<'_>, pairs: &[(Bytes, Bytes)]) -> PyResult<Py<PyList>> {
+fn byte_pairs(py: Python<'_>, pairs: &[(Bytes, Bytes)]) -> PyResult<Py<PyList>> {
     let each = pairs
         .iter()
         .map(|(key, value)| (PyBytes::new(py, key), PyBytes::new(py, value)));
     let each: Vec<_> = each.collect();
     Ok(PyList::new(py, each)?.unbind())
+}
+
+answers! {
+    Vec<(Bytes, Bytes)> => |py, it| byte_pairs(py, &it)?;
+    facade::Header => |_, it| Header::from(it);
+    facade::KeyValue => |_, it| KeyValue::from(it);
+    Vec<facade::KeyValue> => |py, it| kvs(py, it)?;
+    facade::RangeResult => |py, it| RangeResult::new(py, it)?;
+    facade::PutResult => |py, it| PutResult::new(py, it)?;
+    facade::DeleteResult => |py, it| DeleteResult::new(py, it)?;
+    facade::TxnResult => |py, it| TxnResult::new(py, it)?;
+    facade::OnceResult => |py, it| TxnResult::once(py, it)?;
 }

@@ -1,5 +1,7 @@
 //! Service discovery. Metadata passes between Rust and Python as JSON text.
 
+use std::sync::Arc;
+
 use keystead_facade as facade;
 use keystead_facade::words::Word as _;
 use keystead_facade::{Endpoint, Loss, Pick, Register, RegistrationState, arguments};
@@ -7,6 +9,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
+use crate::answer::answers;
 use crate::args::{Data, Ttl, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -114,7 +117,7 @@ impl Resolver {
     }
 }
 
-pub(crate) fn endpoints(found: &[Endpoint]) -> Found {
+fn endpoints(found: &[Endpoint]) -> Found {
     let each = found.iter();
     each.map(|it| (it.address.clone(), it.metadata.to_string()))
         .collect()
@@ -125,7 +128,7 @@ fn endpoint((address, metadata): (String, String)) -> PyResult<Endpoint> {
 }
 
 /// A registration's state: its name, the revision of the registration, and the loss before it.
-pub(crate) fn registration_state(
+fn registration_state(
     state: RegistrationState,
 ) -> (&'static str, Option<i64>, Option<&'static str>) {
     match state {
@@ -150,4 +153,11 @@ fn seen_state((name, revision, why): SeenState) -> PyResult<RegistrationState> {
             "expected a state from Registration.state or changed()",
         )),
     }
+}
+
+answers! {
+    facade::Registration => |_, it| Registration::from(it);
+    facade::Resolver => |_, it| Resolver::from(it);
+    facade::RegistrationState => |_, it| registration_state(it);
+    Arc<[facade::Endpoint]> => |_, it| endpoints(&it);
 }

@@ -5,6 +5,7 @@ use keystead_facade::words::{self, Word as _};
 use keystead_facade::{Loss, SessionState};
 use pyo3::prelude::*;
 
+use crate::answer::answers;
 use crate::args::{Data, Length, Ttl, one_key};
 use crate::call::Call;
 use crate::client::Client;
@@ -65,4 +66,9 @@ impl Session {
 /// The name of a state, and the cause of the loss if it is lost.
 pub(crate) fn state(state: SessionState) -> (&'static str, Option<&'static str>) {
     (words::session_state(state), state.loss().map(Loss::word))
+}
+
+answers! {
+    facade::Session => |_, it| Session::from(it);
+    facade::Loss => |_, it| it.word();
 }

@@ -5,6 +5,7 @@ use keystead_facade::words::Word as _;
 use keystead_facade::{Isolation, Put};
 use pyo3::prelude::*;
 
+use crate::answer::answers;
 use crate::args::{Data, LeaseId, keys, one_key, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -74,4 +75,8 @@ impl StmRun {
     fn commit(&self) -> Call {
         self.0.commit().into()
     }
+}
+
+answers! {
+    facade::StmRun => |_, it| StmRun::from(it);
 }

@@ -5,6 +5,7 @@ use keystead_facade::{OnGap, Watch, arguments};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
+use crate::answer::answers;
 use crate::args::{self, Data, Length, Natural, count, keys, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -108,4 +109,8 @@ impl Scanner {
     fn next_batch(&self) -> Call {
         self.0.next_batch().into()
     }
+}
+
+answers! {
+    facade::Watcher => |_, it| Watcher::from(it);
 }
