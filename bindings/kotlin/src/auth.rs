@@ -6,26 +6,26 @@ use keystead_facade::{Access, Client, Permission, Result};
 use crate::arguments::Arguments;
 use crate::method::Method;
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let client: Client = args.object()?;
-    Ok(Some(match verb {
-        "enable" => client.enable_auth().into(),
-        "disable" => client.disable_auth().into(),
-        "status" => client.auth_status().into(),
-        "addUser" => client
+    Ok(Some(match method {
+        "Auth.enable" => client.enable_auth().into(),
+        "Auth.disable" => client.disable_auth().into(),
+        "Auth.status" => client.auth_status().into(),
+        "Auth.addUser" => client
             .add_user(args.text()?, args.optional(Arguments::text)?)
             .into(),
-        "deleteUser" => client.delete_user(args.text()?).into(),
-        "user" => client.user(args.text()?).into(),
-        "users" => client.users().into(),
-        "changePassword" => client.change_password(args.text()?, args.text()?).into(),
-        "grantRole" => client.grant_role(args.text()?, args.text()?).into(),
-        "revokeRole" => client.revoke_role(args.text()?, args.text()?).into(),
-        "addRole" => client.add_role(args.text()?).into(),
-        "deleteRole" => client.delete_role(args.text()?).into(),
-        "role" => client.role(args.text()?).into(),
-        "roles" => client.roles().into(),
-        "grantPermission" => {
+        "Auth.deleteUser" => client.delete_user(args.text()?).into(),
+        "Auth.user" => client.user(args.text()?).into(),
+        "Auth.users" => client.users().into(),
+        "Auth.changePassword" => client.change_password(args.text()?, args.text()?).into(),
+        "Auth.grantRole" => client.grant_role(args.text()?, args.text()?).into(),
+        "Auth.revokeRole" => client.revoke_role(args.text()?, args.text()?).into(),
+        "Auth.addRole" => client.add_role(args.text()?).into(),
+        "Auth.deleteRole" => client.delete_role(args.text()?).into(),
+        "Auth.role" => client.role(args.text()?).into(),
+        "Auth.roles" => client.roles().into(),
+        "Auth.grantPermission" => {
             let role = args.text()?;
             let access = Access::from_word(args.word()?)?;
             let keys = args.keys()?;
@@ -33,7 +33,7 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
                 .grant_permission(role, Permission { access, keys })
                 .into()
         }
-        "revokePermission" => client.revoke_permission(args.text()?, args.keys()?).into(),
+        "Auth.revokePermission" => client.revoke_permission(args.text()?, args.keys()?).into(),
         _ => return Ok(None),
     }))
 }

@@ -19,9 +19,9 @@ impl Answer for CacheSubscription {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    match verb {
-        "open" => {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    match method {
+        "Cache.open" => {
             let client: Client = args.object()?;
             let options = CacheOptions {
                 most_bytes: usize::try_from(args.natural()?).unwrap_or(usize::MAX),
@@ -29,7 +29,7 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
             };
             return Ok(Some(client.cache(options).into()));
         }
-        "next" => {
+        "Cache.next" => {
             let subscription: CacheSubscription = args.object()?;
             let next = subscription.next_batch(most(args)?, args.limit()?);
             return Ok(Some(next.into()));
@@ -37,12 +37,12 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
         _ => {}
     }
     let cache: Cache = args.object()?;
-    Ok(Some(match verb {
-        "lag" => Method::now(cache.lag()?),
-        "sync" => cache.sync().into(),
-        "reach" => cache.reach(args.natural()?).into(),
-        "subscribe" => Method::now(cache.subscribe()?),
-        "close" => {
+    Ok(Some(match method {
+        "Cache.lag" => Method::now(cache.lag()?),
+        "Cache.sync" => cache.sync().into(),
+        "Cache.reach" => cache.reach(args.natural()?).into(),
+        "Cache.subscribe" => Method::now(cache.subscribe()?),
+        "Cache.close" => {
             cache.close();
             Method::done()
         }

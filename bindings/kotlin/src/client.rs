@@ -14,14 +14,14 @@ impl Answer for Client {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "open" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Client.open" {
         return open(args).map(Some);
     }
     let client: Client = args.object()?;
-    Ok(Some(match verb {
-        "namespace" => Method::now(client.namespace(&args.bytes()?)),
-        "withOptions" => {
+    Ok(Some(match method {
+        "Client.namespace" => Method::now(client.namespace(&args.bytes()?)),
+        "Client.withOptions" => {
             let deadline = args.limit()?;
             let options = call_options(
                 client.call_options(),
@@ -30,10 +30,10 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
             );
             Method::now(client.with_options(options?))
         }
-        "at" => client.at(args.text()?).into(),
-        "syncEndpoints" => client.sync_endpoints().into(),
-        "isClosed" => Method::now(client.is_closed()),
-        "close" => client.close().into(),
+        "Client.at" => client.at(args.text()?).into(),
+        "Client.syncEndpoints" => client.sync_endpoints().into(),
+        "Client.isClosed" => Method::now(client.is_closed()),
+        "Client.close" => client.close().into(),
         _ => return Ok(None),
     }))
 }

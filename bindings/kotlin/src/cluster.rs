@@ -5,19 +5,19 @@ use keystead_facade::{Client, Result};
 use crate::arguments::Arguments;
 use crate::method::Method;
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let client: Client = args.object()?;
-    Ok(Some(match verb {
-        "members" => client.members(args.flag()?).into(),
-        "addMember" => client
+    Ok(Some(match method {
+        "Cluster.members" => client.members(args.flag()?).into(),
+        "Cluster.addMember" => client
             .add_member(args.list(Arguments::text)?, args.flag()?)
             .into(),
-        "removeMember" => client.remove_member(args.member_id()?).into(),
-        "updateMember" => {
+        "Cluster.removeMember" => client.remove_member(args.member_id()?).into(),
+        "Cluster.updateMember" => {
             let id = args.member_id()?;
             client.update_member(id, args.list(Arguments::text)?).into()
         }
-        "promoteMember" => client.promote_member(args.member_id()?).into(),
+        "Cluster.promoteMember" => client.promote_member(args.member_id()?).into(),
         _ => return Ok(None),
     }))
 }

@@ -19,16 +19,16 @@ fn election(args: &mut Arguments<'_>) -> Result<Election> {
     Ok(client.election(name, session, ttl))
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "next" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Election.next" {
         let observer: LeaderObserver = args.object()?;
         return Ok(Some(observer.next(args.limit()?).into()));
     }
     let election = election(args)?;
-    Ok(Some(match verb {
-        "campaign" => election.campaign(args.bytes()?, args.limit()?).into(),
-        "leader" => election.leader().into(),
-        "observe" => Method::now(election.observe()),
+    Ok(Some(match method {
+        "Election.campaign" => election.campaign(args.bytes()?, args.limit()?).into(),
+        "Election.leader" => election.leader().into(),
+        "Election.observe" => Method::now(election.observe()),
         _ => return Ok(None),
     }))
 }

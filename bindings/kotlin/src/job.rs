@@ -12,20 +12,20 @@ impl Answer for JobRun {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    Ok(Some(match verb {
-        "start" => {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    Ok(Some(match method {
+        "Job.start" => {
             let client: Client = args.object()?;
             let (name, every) = (args.name()?, arguments::period(args.duration()?)?);
             client.start_job(name, every, args.flag()?).into()
         }
-        "finish" => {
+        "Job.finish" => {
             let run: JobRun = args.object()?;
             let exit_code = i32::try_from(args.long()?);
             let exit_code = exit_code.map_err(|error| Error::invalid(error.to_string()))?;
             run.finish(exit_code, args.bytes()?).into()
         }
-        "list" => {
+        "Job.list" => {
             let client: Client = args.object()?;
             client.jobs(args.bytes()?).into()
         }

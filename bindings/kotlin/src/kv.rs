@@ -15,23 +15,23 @@ impl Answer for Scanner {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "nextPage" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Kv.nextPage" {
         return Ok(Some(args.object::<Scanner>()?.next_batch().into()));
     }
     let client: Client = args.object()?;
-    Ok(Some(match verb {
-        "get" => client.get_key(args.one_key()?).into(),
-        "range" => client.range(range(args)?).into(),
-        "scan" => Method::now(client.scan(scan(args)?)),
-        "put" => {
+    Ok(Some(match method {
+        "Kv.get" => client.get_key(args.one_key()?).into(),
+        "Kv.range" => client.range(range(args)?).into(),
+        "Kv.scan" => Method::now(client.scan(scan(args)?)),
+        "Kv.put" => {
             let put = put(args)?;
             match condition(args)? {
                 None => client.put(put).into(),
                 Some(expected) => client.put_if(put, expected).into(),
             }
         }
-        "delete" => {
+        "Kv.delete" => {
             let (keys, prev_kv) = (args.keys()?, args.flag()?);
             let expected = condition(args)?;
             let delete = arguments::delete(keys, prev_kv, expected.as_ref())?;
@@ -40,7 +40,7 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
                 Some(expected) => client.delete_if(delete, expected).into(),
             }
         }
-        "compact" => {
+        "Kv.compact" => {
             let (revision, physical) = (args.natural()?, args.flag()?);
             client.compact(Compact { revision, physical }).into()
         }

@@ -7,8 +7,9 @@
 //!   coroutines ◄─ one thread ◄─ wait ◄─ replies
 //! ```
 //!
-//! A request names its method, such as `Client.put`, and each other file here has the methods of one subject. `arguments.rs` reads what
-//! `Request.kt` writes, and `Reply.kt` reads what `reply.rs` and `records.rs` write.
+//! A request names its method, such as `Kv.put`, and each other file here has the methods of one subject. Both sides spell each name
+//! out, so that the build can compare them (`bindgen/src/names.rs`). `arguments.rs` reads what `Request.kt` writes, and `Reply.kt` reads
+//! what `reply.rs` and `records.rs` write.
 
 mod arguments;
 mod auth;

@@ -32,32 +32,32 @@ fn lock(args: &mut Arguments<'_>) -> Result<Lock> {
     Ok(client.lock(name, session, ttl))
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "list" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Lock.list" {
         let client: Client = args.object()?;
         return Ok(Some(client.locks(args.bytes()?).into()));
     }
     let lock = lock(args)?;
-    Ok(Some(match verb {
-        "lock" => lock.lock(args.limit()?).into(),
-        "tryLock" => lock.try_lock().into(),
+    Ok(Some(match method {
+        "Lock.lock" => lock.lock(args.limit()?).into(),
+        "Lock.tryLock" => lock.try_lock().into(),
         _ => return Ok(None),
     }))
 }
 
-pub(crate) fn guard_method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+pub(crate) fn guard_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let guard: Guard = args.object()?;
-    Ok(Some(match verb {
-        "state" => Method::now(guard.state()),
-        "check" => {
+    Ok(Some(match method {
+        "Guard.state" => Method::now(guard.state()),
+        "Guard.check" => {
             guard.check()?;
             Method::done()
         }
-        "lost" => guard.lost(args.limit()?).into(),
-        "put" => guard.put(put(args)?).into(),
-        "txn" => guard.txn(txn(args)?).into(),
-        "proclaim" => guard.proclaim(args.bytes()?).into(),
-        "release" => guard.release().into(),
+        "Guard.lost" => guard.lost(args.limit()?).into(),
+        "Guard.put" => guard.put(put(args)?).into(),
+        "Guard.txn" => guard.txn(txn(args)?).into(),
+        "Guard.proclaim" => guard.proclaim(args.bytes()?).into(),
+        "Guard.release" => guard.release().into(),
         _ => return Ok(None),
     }))
 }

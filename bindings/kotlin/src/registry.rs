@@ -23,46 +23,48 @@ impl Answer for Resolver {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    match verb {
-        "register" => {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    match method {
+        "Registry.register" => {
             let client: Client = args.object()?;
             let register = Register::new(args.name()?, endpoint(args)?);
             let ttl = arguments::ttl(args.duration()?)?;
             Ok(Some(client.register(Register { ttl, ..register }).into()))
         }
-        "resolve" => {
+        "Registry.resolve" => {
             let client: Client = args.object()?;
             Ok(Some(client.resolve(args.name()?).into()))
         }
-        "state" | "changed" | "withdraw" => registration_method(verb, args),
-        _ => resolver_method(verb, args),
+        "Registry.state" | "Registry.changed" | "Registry.withdraw" => {
+            registration_method(method, args)
+        }
+        _ => resolver_method(method, args),
     }
 }
 
-fn registration_method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+fn registration_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let registration: Registration = args.object()?;
-    Ok(Some(match verb {
-        "state" => Method::now(registration.state()),
-        "changed" => registration.changed(seen(args)?).into(),
+    Ok(Some(match method {
+        "Registry.state" => Method::now(registration.state()),
+        "Registry.changed" => registration.changed(seen(args)?).into(),
         _ => registration.withdraw().into(),
     }))
 }
 
-fn resolver_method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let resolver: Resolver = args.object()?;
-    Ok(Some(match verb {
-        "endpoints" => Method::now(resolver.endpoints()?),
-        "pick" => {
+    Ok(Some(match method {
+        "Registry.endpoints" => Method::now(resolver.endpoints()?),
+        "Registry.pick" => {
             let pick = match args.flag()? {
                 true => Pick::Random,
                 false => Pick::RoundRobin,
             };
             Method::now(resolver.pick(pick)?)
         }
-        "endpointsChanged" => resolver.changed(args.list(endpoint)?).into(),
-        "sync" => resolver.sync().into(),
-        "close" => {
+        "Registry.endpointsChanged" => resolver.changed(args.list(endpoint)?).into(),
+        "Registry.sync" => resolver.sync().into(),
+        "Registry.close" => {
             resolver.close();
             Method::done()
         }

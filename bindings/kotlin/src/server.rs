@@ -14,8 +14,8 @@ impl Answer for Arc<Server> {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "new" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Server.new" {
         let options = ServerOptions {
             directory: args.optional(Arguments::text)?.map(Into::into),
             binary: args.optional(Arguments::text)?.map(Into::into),
@@ -27,30 +27,30 @@ pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
         return Ok(Some(Method::now(Arc::new(Server::new(options)))));
     }
     let server: Arc<Server> = args.object()?;
-    Ok(Some(match verb {
-        "start" => {
+    Ok(Some(match method {
+        "Server.start" => {
             server.start(|| false)?;
             Method::done()
         }
-        "stop" => {
+        "Server.stop" => {
             server.stop();
             Method::done()
         }
-        "kill" => {
+        "Server.kill" => {
             server.kill();
             Method::done()
         }
-        "close" => {
+        "Server.close" => {
             server.close();
             Method::done()
         }
-        "endpoint" => Method::now(server.endpoint()),
-        "directory" => {
+        "Server.endpoint" => Method::now(server.endpoint()),
+        "Server.directory" => {
             let directory = server.directory();
             Method::now(directory.map(|path| path.to_string_lossy().into_owned()))
         }
-        "pid" => Method::now(server.pid()),
-        "log" => Method::now(server.log()),
+        "Server.pid" => Method::now(server.pid()),
+        "Server.log" => Method::now(server.log()),
         _ => return Ok(None),
     }))
 }

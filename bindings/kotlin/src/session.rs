@@ -14,18 +14,18 @@ impl Answer for Session {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "open" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Session.open" {
         let client: Client = args.object()?;
         let ttl = arguments::ttl(args.duration()?)?;
         return Ok(Some(client.session(ttl).into()));
     }
     let session: Session = args.object()?;
-    Ok(Some(match verb {
-        "changed" => session.changed(seen(args)?).into(),
-        "remaining" => Method::now(session.remaining()),
-        "put" => session.put(args.one_key()?, args.bytes()?).into(),
-        "close" => session.close().into(),
+    Ok(Some(match method {
+        "Session.changed" => session.changed(seen(args)?).into(),
+        "Session.remaining" => Method::now(session.remaining()),
+        "Session.put" => session.put(args.one_key()?, args.bytes()?).into(),
+        "Session.close" => session.close().into(),
         _ => return Ok(None),
     }))
 }

@@ -19,31 +19,31 @@ impl Answer for StmRun {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    match verb {
-        "new" => {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    match method {
+        "Stm.new" => {
             let client: Client = args.object()?;
             let isolation = Isolation::from_word(args.word()?)?;
             return Ok(Some(Method::now(client.stm(isolation))));
         }
-        "begin" => return Ok(Some(args.object::<Stm>()?.begin().into())),
+        "Stm.begin" => return Ok(Some(args.object::<Stm>()?.begin().into())),
         _ => {}
     }
     let run: StmRun = args.object()?;
-    Ok(Some(match verb {
-        "get" => run.get(args.one_key()?).into(),
-        "range" => run.range(args.keys()?).into(),
-        "put" => {
+    Ok(Some(match method {
+        "Stm.get" => run.get(args.one_key()?).into(),
+        "Stm.range" => run.range(args.keys()?).into(),
+        "Stm.put" => {
             let put = Put::new(args.one_key()?, args.bytes()?);
             let lease = args.optional(Arguments::natural)?.unwrap_or_default();
             run.put(Put { lease, ..put })?;
             Method::done()
         }
-        "delete" => {
+        "Stm.delete" => {
             run.delete(args.one_key()?)?;
             Method::done()
         }
-        "commit" => run.commit().into(),
+        "Stm.commit" => run.commit().into(),
         _ => return Ok(None),
     }))
 }

@@ -22,14 +22,14 @@ impl Answer for LogRecord {
 }
 
 /// All of these methods block.
-pub(crate) fn method(verb: &str) -> Option<Method> {
-    Some(match verb {
-        "nextRecord" => Method::now(logs::next()),
-        "stopRuntime" => {
+pub(crate) fn method(method: &str) -> Option<Method> {
+    Some(match method {
+        "Threads.nextRecord" => Method::now(logs::next()),
+        "Threads.stopRuntime" => {
             runtime::stop();
             Method::done()
         }
-        "wakeReplies" => {
+        "Threads.wakeReplies" => {
             calls::interrupt();
             Method::done()
         }

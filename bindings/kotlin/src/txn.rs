@@ -7,11 +7,11 @@ use crate::arguments::Arguments;
 use crate::kv::{put, range};
 use crate::method::Method;
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let client: Client = args.object()?;
-    Ok(Some(match verb {
-        "run" => client.txn(txn(args)?).into(),
-        "once" => client.once(txn(args)?).into(),
+    Ok(Some(match method {
+        "Txn.run" => client.txn(txn(args)?).into(),
+        "Txn.once" => client.once(txn(args)?).into(),
         _ => return Ok(None),
     }))
 }

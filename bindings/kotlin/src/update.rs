@@ -12,16 +12,16 @@ impl Answer for Update {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "new" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Update.new" {
         let client: Client = args.object()?;
         return Ok(Some(Method::now(client.update(args.one_key()?))));
     }
     let update: Update = args.object()?;
-    Ok(Some(match verb {
-        "read" => update.read().into(),
-        "current" => Method::now(update.current()),
-        "write" => {
+    Ok(Some(match method {
+        "Update.read" => update.read().into(),
+        "Update.current" => Method::now(update.current()),
+        "Update.write" => {
             let value = args.optional(Arguments::bytes)?;
             update
                 .write(value.map_or(Change::Delete, Change::Put))

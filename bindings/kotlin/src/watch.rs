@@ -12,15 +12,15 @@ impl Answer for Watcher {
     }
 }
 
-pub(crate) fn method(verb: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if verb == "start" {
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    if method == "Watch.start" {
         let client: Client = args.object()?;
         return Ok(Some(client.watch(watch(args)?).into()));
     }
     let watcher: Watcher = args.object()?;
-    Ok(Some(match verb {
-        "next" => watcher.next_batch(most(args)?, args.limit()?).into(),
-        "lag" => Method::now(watcher.lag()),
+    Ok(Some(match method {
+        "Watch.next" => watcher.next_batch(most(args)?, args.limit()?).into(),
+        "Watch.lag" => Method::now(watcher.lag()),
         _ => return Ok(None),
     }))
 }

@@ -1,5 +1,9 @@
 //! Runs uniffi's generator on the native library, hides the generated code from users of the jar, and removes from it what would keep a
-//! class loader alive. Maven calls it through `../native`.
+//! class loader alive. It first checks the names of the methods. Maven calls it through `../native`.
+//!
+//! The Kotlin compiler checks the result: it refuses a declaration that is public without saying so.
+
+mod names;
 
 use std::path::Path;
 use std::{env, fs};
@@ -30,9 +34,10 @@ const STATUS_IN_DIRECT_BUFFER: [(&str, &str); 4] = [
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    let [library, config, directory] = &arguments[..] else {
-        bail!("usage: keystead-kotlin-bindgen LIBRARY CONFIG DIRECTORY");
+    let [sources, library, config, directory] = &arguments[..] else {
+        bail!("usage: keystead-kotlin-bindgen SOURCES LIBRARY CONFIG DIRECTORY");
     };
+    names::check(Path::new(sources))?;
     generate(GenerateOptions {
         languages: vec![TargetLanguage::Kotlin],
         source: library.into(),
