@@ -2084,6 +2084,36 @@ ks_keys ks_from_key(ks_bytes key);
 ks_keys ks_between(ks_bytes key, ks_bytes end);
 
 /**
+ * Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_user_add(ks_client *client, const char *name, const char *password);
+
+/**
+ * Gives a role to a user. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_user_grant_role(ks_client *client, const char *name, const char *role);
+
+/**
+ * Takes a role from a user. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_user_revoke_role(ks_client *client, const char *name, const char *role);
+
+/**
+ * Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_role_grant(ks_client *client, const char *name, int access, ks_keys keys);
+
+/**
+ * Takes the permission for exactly these keys from a role. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_role_revoke(ks_client *client, const char *name, ks_keys keys);
+
+/**
  * Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
  */
 KS_MUST_USE
@@ -2100,12 +2130,6 @@ ks_call *ks_auth_disable(ks_client *client);
  */
 KS_MUST_USE
 ks_call *ks_auth_status(ks_client *client);
-
-/**
- * Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_user_add(ks_client *client, const char *name, const char *password);
 
 /**
  * Deletes a user. Result: a `ks_header`.
@@ -2132,18 +2156,6 @@ KS_MUST_USE
 ks_call *ks_user_change_password(ks_client *client, const char *name, const char *password);
 
 /**
- * Gives a role to a user. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_user_grant_role(ks_client *client, const char *name, const char *role);
-
-/**
- * Takes a role from a user. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_user_revoke_role(ks_client *client, const char *name, const char *role);
-
-/**
  * Adds a role. Result: a `ks_header`.
  */
 KS_MUST_USE
@@ -2166,18 +2178,6 @@ ks_call *ks_role_permissions(ks_client *client, const char *name);
  */
 KS_MUST_USE
 ks_call *ks_role_list(ks_client *client);
-
-/**
- * Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_role_grant(ks_client *client, const char *name, int access, ks_keys keys);
-
-/**
- * Takes the permission for exactly these keys from a role. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_role_revoke(ks_client *client, const char *name, ks_keys keys);
 
 /**
  * Creates a cache. Result: a `ks_cache`, which has all keys. A cache of more than `max_bytes` fails; 0 stands for the default.
@@ -2314,12 +2314,6 @@ ks_call *ks_at(ks_client *client, const char *endpoint);
 ks_texts *ks_endpoints(ks_client *client, ks_error **error);
 
 /**
- * Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
- */
-KS_MUST_USE
-ks_call *ks_sync_endpoints(ks_client *client);
-
-/**
  * Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
  * `KS_ERROR_KIND_CLOSED`. The handles must still be freed. No result.
  */
@@ -2344,6 +2338,12 @@ bool ks_set_threads(int64_t threads,
 const char *ks_version(void);
 
 /**
+ * Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
+ */
+KS_MUST_USE
+ks_call *ks_sync_endpoints(ks_client *client);
+
+/**
  * Lists the members. With `linearizable` a quorum confirms the list; otherwise one member says what it knows. Result: a `ks_members`.
  */
 KS_MUST_USE
@@ -2357,16 +2357,16 @@ KS_MUST_USE
 ks_call *ks_member_add(ks_client *client, const char *const *peer_urls, size_t len, bool is_learner);
 
 /**
- * Removes a member. Result: a `ks_members` with those that are left.
- */
-KS_MUST_USE
-ks_call *ks_member_remove(ks_client *client, uint64_t id);
-
-/**
  * Changes the `len` URLs at which the other members reach a member. Result: a `ks_members`.
  */
 KS_MUST_USE
 ks_call *ks_member_update(ks_client *client, uint64_t id, const char *const *peer_urls, size_t len);
+
+/**
+ * Removes a member. Result: a `ks_members` with those that are left.
+ */
+KS_MUST_USE
+ks_call *ks_member_remove(ks_client *client, uint64_t id);
 
 /**
  * Gives a learner a vote. Result: a `ks_members`.
@@ -2517,22 +2517,10 @@ ks_call *ks_lease_grant(ks_client *client,
                                int64_t ttl_ms);
 
 /**
- * Renews a lease once. Result: an `int64_t` with its remaining time in milliseconds.
- */
-KS_MUST_USE
-ks_call *ks_lease_keep_alive(ks_client *client, int64_t lease);
-
-/**
  * Reads the remaining time of a lease, and with `keys` the keys that are attached to it. Result: a `ks_lease_status`.
  */
 KS_MUST_USE
 ks_call *ks_lease_time_to_live(ks_client *client, int64_t lease, bool keys);
-
-/**
- * Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_lease_revoke(ks_client *client, int64_t lease);
 
 /**
  * Lists all leases. Result: a `ks_leases`.
@@ -2541,11 +2529,16 @@ KS_MUST_USE
 ks_call *ks_lease_list(ks_client *client);
 
 /**
- * Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
+ * Renews a lease once. Result: an `int64_t` with its remaining time in milliseconds.
  */
 KS_MUST_USE
-ks_call *ks_lock_list(ks_client *client,
-                             ks_bytes prefix);
+ks_call *ks_lease_keep_alive(ks_client *client, int64_t lease);
+
+/**
+ * Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_lease_revoke(ks_client *client, int64_t lease);
 
 /**
  * Waits for a lock and takes it. `options` may be NULL. Result: a `ks_guard`. Go's `concurrency.Mutex` uses the same locks.
@@ -2667,6 +2660,13 @@ ks_call *ks_guard_txn(ks_guard *guard,
                              const ks_txn *txn);
 
 /**
+ * Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
+ */
+KS_MUST_USE
+ks_call *ks_lock_list(ks_client *client,
+                             ks_bytes prefix);
+
+/**
  * Passes the library's log records of `level`, a `ks_log_level`, and more severe ones to `callback`. Without a callback, or after NULL, the
  * library logs nothing. When this function returns, an earlier callback no longer runs on another thread.
  *
@@ -2676,6 +2676,18 @@ bool ks_set_log(ks_log_callback callback,
                 void *user,
                 int32_t level,
                 ks_error **error);
+
+/**
+ * Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
+ */
+KS_MUST_USE
+ks_call *ks_disarm(ks_client *client, uint64_t member_id, int kind);
+
+/**
+ * Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
+ */
+KS_MUST_USE
+ks_call *ks_save_snapshot(ks_client *client, const char *file);
 
 /**
  * Reads the status of the member that answers. Result: a `ks_status`.
@@ -2702,22 +2714,10 @@ KS_MUST_USE
 ks_call *ks_alarms(ks_client *client);
 
 /**
- * Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
- */
-KS_MUST_USE
-ks_call *ks_disarm(ks_client *client, uint64_t member_id, int kind);
-
-/**
  * Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_move_leader(ks_client *client, uint64_t target);
-
-/**
- * Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
- */
-KS_MUST_USE
-ks_call *ks_save_snapshot(ks_client *client, const char *file);
 
 /**
  * Frees a result, an error or a handle. Freeing a session, a lock, a watch or another object that does something ends that, in the

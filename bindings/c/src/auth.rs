@@ -130,24 +130,6 @@ answers!(
     facade::Roles
 );
 
-/// Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_auth_enable(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.enable_auth()))
-}
-
-/// Turns authentication off. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_auth_disable(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.disable_auth()))
-}
-
-/// Reads whether authentication is on. Result: a `ks_auth_state`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_auth_status(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.auth_status()))
-}
-
 /// Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_add(
@@ -158,46 +140,6 @@ pub unsafe extern "C" fn ks_user_add(
     // SAFETY: the program passes valid texts, as the header says.
     prepare(|| unsafe {
         Ok(handles::get(client)?.add_user(text(name, "the name")?, optional_text(password)?))
-    })
-}
-
-/// Deletes a user. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_user_delete(
-    client: *mut ks_client,
-    name: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.delete_user(text(name, "the name")?)) })
-}
-
-/// Reads the roles of a user. Result: a `ks_texts`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_user_roles(
-    client: *mut ks_client,
-    name: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.user(text(name, "the name")?)) })
-}
-
-/// Lists the users. Result: a `ks_texts`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_user_list(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.users()))
-}
-
-/// Changes the password of a user. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_user_change_password(
-    client: *mut ks_client,
-    name: *const c_char,
-    password: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe {
-        Ok(handles::get(client)?
-            .change_password(text(name, "the name")?, text(password, "the password")?))
     })
 }
 
@@ -225,39 +167,6 @@ pub unsafe extern "C" fn ks_user_revoke_role(
     prepare(|| unsafe {
         Ok(handles::get(client)?.revoke_role(text(name, "the name")?, text(role, "the role")?))
     })
-}
-
-/// Adds a role. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_role_add(client: *mut ks_client, name: *const c_char) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.add_role(text(name, "the name")?)) })
-}
-
-/// Deletes a role. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_role_delete(
-    client: *mut ks_client,
-    name: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.delete_role(text(name, "the name")?)) })
-}
-
-/// Reads the permissions of a role. Result: a `ks_permissions`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_role_permissions(
-    client: *mut ks_client,
-    name: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.role(text(name, "the name")?)) })
-}
-
-/// Lists the roles. Result: a `ks_texts`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_role_list(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.roles()))
 }
 
 /// Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
@@ -293,4 +202,108 @@ pub unsafe extern "C" fn ks_role_revoke(
     prepare(|| unsafe {
         Ok(handles::get(client)?.revoke_permission(text(name, "the name")?, keys.read()?))
     })
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_auth_enable(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.enable_auth()))
+}
+
+/// Turns authentication off. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_auth_disable(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.disable_auth()))
+}
+
+/// Reads whether authentication is on. Result: a `ks_auth_state`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_auth_status(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.auth_status()))
+}
+
+/// Deletes a user. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_user_delete(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| {
+        Ok(handles::get(client)?.delete_user(unsafe { crate::arguments::text(name, "the name") }?))
+    })
+}
+
+/// Reads the roles of a user. Result: a `ks_texts`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_user_roles(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| Ok(handles::get(client)?.user(unsafe { crate::arguments::text(name, "the name") }?)))
+}
+
+/// Lists the users. Result: a `ks_texts`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_user_list(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.users()))
+}
+
+/// Changes the password of a user. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_user_change_password(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+    password: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| {
+        Ok(handles::get(client)?.change_password(
+            unsafe { crate::arguments::text(name, "the name") }?,
+            unsafe { crate::arguments::text(password, "the password") }?,
+        ))
+    })
+}
+
+/// Adds a role. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_role_add(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| {
+        Ok(handles::get(client)?.add_role(unsafe { crate::arguments::text(name, "the name") }?))
+    })
+}
+
+/// Deletes a role. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_role_delete(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| {
+        Ok(handles::get(client)?.delete_role(unsafe { crate::arguments::text(name, "the name") }?))
+    })
+}
+
+/// Reads the permissions of a role. Result: a `ks_permissions`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_role_permissions(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| Ok(handles::get(client)?.role(unsafe { crate::arguments::text(name, "the name") }?)))
+}
+
+/// Lists the roles. Result: a `ks_texts`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_role_list(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.roles()))
 }

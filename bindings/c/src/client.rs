@@ -188,12 +188,6 @@ pub unsafe extern "C" fn ks_endpoints(
     unsafe { now(error, std::ptr::null_mut(), endpoints) }
 }
 
-/// Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_sync_endpoints(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.sync_endpoints()))
-}
-
 /// Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
 /// `KS_ERROR_KIND_CLOSED`. The handles must still be freed. No result.
 #[unsafe(no_mangle)]
@@ -225,4 +219,12 @@ pub unsafe extern "C" fn ks_set_threads(threads: i64, error: *mut *mut ks_error)
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_sync_endpoints(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.sync_endpoints()))
 }

@@ -99,12 +99,6 @@ pub unsafe extern "C" fn ks_member_add(
     })
 }
 
-/// Removes a member. Result: a `ks_members` with those that are left.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_member_remove(client: *mut ks_client, id: u64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.remove_member(id)))
-}
-
 /// Changes the `len` URLs at which the other members reach a member. Result: a `ks_members`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_member_update(
@@ -118,6 +112,14 @@ pub unsafe extern "C" fn ks_member_update(
         let peer_urls = texts(peer_urls, len)?;
         Ok(handles::get(client)?.update_member(id, peer_urls))
     })
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Removes a member. Result: a `ks_members` with those that are left.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_member_remove(client: *mut ks_client, id: u64) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.remove_member(id)))
 }
 
 /// Gives a learner a vote. Result: a `ks_members`.

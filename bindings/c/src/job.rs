@@ -121,9 +121,14 @@ pub unsafe extern "C" fn ks_job_finish(
     prepare(|| unsafe { Ok(handles::get(run)?.finish(exit_code, output.read()?)) })
 }
 
+// From here on, bindings/generate writes the code.
+
 /// Lists the jobs whose names begin with `prefix`, with their last runs. Result: a `ks_jobs`.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_job_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.jobs(prefix.read()?)) })
+pub unsafe extern "C" fn ks_job_list(
+    client: *mut ks_client,
+    prefix: crate::arguments::ks_bytes,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| Ok(handles::get(client)?.jobs(unsafe { prefix.read() }?)))
 }

@@ -97,12 +97,6 @@ pub extern "C" fn ks_lease_grant(client: *mut ks_client, ttl_ms: i64) -> *mut ks
     })
 }
 
-/// Renews a lease once. Result: an `int64_t` with its remaining time in milliseconds.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_lease_keep_alive(client: *mut ks_client, lease: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.keep_alive_once(arguments::natural(lease)?)))
-}
-
 /// Reads the remaining time of a lease, and with `keys` the keys that are attached to it. Result: a `ks_lease_status`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_time_to_live(
@@ -116,14 +110,24 @@ pub extern "C" fn ks_lease_time_to_live(
     })
 }
 
-/// Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_lease_revoke(client: *mut ks_client, lease: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.revoke(arguments::natural(lease)?)))
-}
+// From here on, bindings/generate writes the code.
 
 /// Lists all leases. Result: a `ks_leases`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_list(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.leases()))
+}
+
+/// Renews a lease once. Result: an `int64_t` with its remaining time in milliseconds.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_lease_keep_alive(client: *mut ks_client, lease: i64) -> *mut ks_call {
+    prepare(|| {
+        Ok(handles::get(client)?.keep_alive_once(keystead_facade::arguments::natural(lease)?))
+    })
+}
+
+/// Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_lease_revoke(client: *mut ks_client, lease: i64) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.revoke(keystead_facade::arguments::natural(lease)?)))
 }

@@ -182,13 +182,6 @@ impl Record for Vec<facade::LockQueue> {
 
 answers!(Vec<facade::LockQueue>);
 
-/// Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_lock_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.locks(prefix.read()?)) })
-}
-
 /// Waits for a lock and takes it. `options` may be NULL. Result: a `ks_guard`. Go's `concurrency.Mutex` uses the same locks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_lock(
@@ -377,4 +370,16 @@ pub unsafe extern "C" fn ks_guard_txn(guard: *mut ks_guard, txn: *const ks_txn) 
         let (txn, _) = transaction(txn)?;
         Ok(handles::get(guard)?.txn(txn))
     })
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_lock_list(
+    client: *mut ks_client,
+    prefix: crate::arguments::ks_bytes,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| Ok(handles::get(client)?.locks(unsafe { prefix.read() }?)))
 }

@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_int};
 
 use keystead_facade as facade;
-use keystead_facade::{Alarm, AlarmKind, Error, arguments};
+use keystead_facade::{Alarm, AlarmKind, Error};
 
 use crate::arguments::{numbered, path};
 use crate::call::{ks_call, prepare};
@@ -183,30 +183,6 @@ answers!(
     facade::SavedSnapshot
 );
 
-/// Reads the status of the member that answers. Result: a `ks_status`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_member_status(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.status()))
-}
-
-/// Returns the unused space of a member's store to the file system. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_defragment(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.defragment()))
-}
-
-/// Computes the hash of a member's keys up to `revision`; 0 stands for the newest. Result: a `ks_hash_result`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_hash(client: *mut ks_client, revision: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.hash(arguments::natural(revision)?)))
-}
-
-/// Lists the active alarms of all members. Result: a `ks_alarm_list`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_alarms(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.alarms()))
-}
-
 /// Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_disarm(client: *mut ks_client, member_id: u64, kind: c_int) -> *mut ks_call {
@@ -222,12 +198,6 @@ pub extern "C" fn ks_disarm(client: *mut ks_client, member_id: u64, kind: c_int)
     })
 }
 
-/// Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_move_leader(client: *mut ks_client, target: u64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.move_leader(target)))
-}
-
 /// Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_save_snapshot(
@@ -239,4 +209,36 @@ pub unsafe extern "C" fn ks_save_snapshot(
         let file = path(file).ok_or_else(|| Error::invalid("the path is NULL"))?;
         Ok(handles::get(client)?.save_snapshot(file))
     })
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Reads the status of the member that answers. Result: a `ks_status`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_member_status(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.status()))
+}
+
+/// Returns the unused space of a member's store to the file system. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_defragment(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.defragment()))
+}
+
+/// Computes the hash of a member's keys up to `revision`; 0 stands for the newest. Result: a `ks_hash_result`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_hash(client: *mut ks_client, revision: i64) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.hash(keystead_facade::arguments::natural(revision)?)))
+}
+
+/// Lists the active alarms of all members. Result: a `ks_alarm_list`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_alarms(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.alarms()))
+}
+
+/// Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_move_leader(client: *mut ks_client, target: u64) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.move_leader(target)))
 }

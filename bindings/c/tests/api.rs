@@ -36,32 +36,27 @@ fn scenarios() -> String {
     files.collect::<Vec<String>>().join("\n")
 }
 
-/// The methods of a class that C must have. `only` and `without` name the languages that have a method, or lack it.
-fn wanted(methods: &Value) -> BTreeSet<&str> {
-    let methods = methods.as_table().expect("a class is a table");
-    let in_c = methods.iter().filter(|(_, entry)| {
-        let lists_c = |key| Some(entry.get(key)?.get("c").is_some());
-        lists_c("only").unwrap_or(true) && !lists_c("without").unwrap_or(false)
-    });
-    in_c.map(|(method, _)| method.as_str()).collect()
+/// Whether C must have a method. `only` and `without` name the languages that have it, or lack it.
+fn is_wanted(entry: &Value) -> bool {
+    let lists_c = |key| Some(entry.get(key)?.get("c").is_some());
+    lists_c("only").unwrap_or(true) && !lists_c("without").unwrap_or(false)
 }
 
 #[test]
 fn every_method_has_a_function_that_a_scenario_calls() {
-    let (mut api, names) = (table("../api.toml"), table("tests/functions.toml"));
+    let mut api = table("../api.toml");
     api.remove("scenarios");
-    assert_eq!(
-        names.keys().collect::<Vec<_>>(),
-        api.keys().collect::<Vec<_>>()
-    );
     let (header, scenarios) = (read(here("include/keystead.h")), scenarios());
     let (declared, called) = (functions(&header), functions(&scenarios));
     for (class, methods) in &api {
-        let here = names[class].as_table().expect("a class is a table");
-        let has: BTreeSet<&str> = here.keys().map(String::as_str).collect();
-        assert_eq!(has, wanted(methods), "{class}");
-        for (method, function) in here {
-            let function = function.as_str().expect("a name");
+        for (method, entry) in methods.as_table().expect("a class is a table") {
+            let function = entry.get("c").and_then(Value::as_str);
+            assert_eq!(
+                function.is_some(),
+                is_wanted(entry),
+                "`c` of {class}.{method}"
+            );
+            let Some(function) = function else { continue };
             assert!(declared.contains(function), "{function} does not exist");
             assert!(
                 called.contains(function),

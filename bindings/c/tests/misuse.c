@@ -105,98 +105,82 @@ static ks_txn *txn(void) {
     return chance(4) > 0 ? &all : ANY(ks_txn);
 }
 
+/* Calls one of the functions that bindings/generate writes, unless `random_call` has it. */
+static ks_call *forwarded_call(void);
+
 static ks_call *random_call(void) {
     static const char *const urls[] = {"http://127.0.0.1:1", "", "\xff", NULL};
     ks_registration_status status = {.registered = chance(2), .revision = integer(), .loss = small()};
     ks_service_endpoints no_endpoints = {.len = chance(2) ? 0 : SIZE_MAX};
-    switch (chance(79)) {
+    switch (chance(82)) {
     case 0: return ks_connect(no_server(), ANY(ks_connect_options));
     case 1: return ks_at(any(), no_server());
-    case 2: return ks_sync_endpoints(any());
-    case 3: return chance(50) > 0 ? NULL : ks_close(any());
-    case 4: return ks_get(any(), bytes());
-    case 5: return ks_range(any(), keys(), range_options());
-    case 6: return ks_scan_next(any());
-    case 7: return chance(2) ? ks_put(any(), bytes(), bytes(), ANY(ks_put_options)) : ks_put_if(any(), bytes(), bytes(), integer(), ANY(ks_put_options));
-    case 8: return chance(2) ? ks_delete(any(), keys(), ANY(ks_delete_options)) : ks_delete_if(any(), keys(), integer(), ANY(ks_delete_options));
-    case 9: return ks_compact(any(), integer(), chance(2));
-    case 10: return ks_txn_run(any(), txn());
-    case 11: return ks_update_read(any());
-    case 12: return ks_update_write(any(), bytes());
-    case 13: return ks_stm_begin(any());
-    case 14: return ks_stm_get(any(), bytes());
-    case 15: return ks_stm_range(any(), keys());
-    case 16: return ks_stm_commit(any());
-    case 17: return ks_watch(any(), keys(), watch_options());
-    case 18: return ks_watch_next(any(), (size_t)integer());
-    case 19: return ks_lease_grant(any(), integer());
-    case 20: return ks_lease_keep_alive(any(), integer());
-    case 21: return ks_lease_time_to_live(any(), integer(), chance(2));
-    case 22: return ks_lease_revoke(any(), integer());
-    case 23: return ks_lease_list(any());
-    case 24: return ks_session_open(any(), integer());
-    case 25: return ks_session_lost(any());
-    case 26: return ks_session_put(any(), bytes(), bytes());
-    case 27: return ks_session_close(any());
-    case 28: return ks_lock(any(), bytes(), lock_options());
-    case 29: return ks_try_lock(any(), bytes(), lock_options());
-    case 30: return ks_read_lock(any(), bytes(), lock_options());
-    case 31: return ks_try_read_lock(any(), bytes(), lock_options());
-    case 32: return ks_write_lock(any(), bytes(), lock_options());
-    case 33: return ks_try_write_lock(any(), bytes(), lock_options());
-    case 34: return ks_acquire(any(), bytes(), integer(), lock_options());
-    case 35: return ks_try_acquire(any(), bytes(), integer(), lock_options());
-    case 36: return ks_unlock(any());
-    case 37: return ks_guard_lost(any());
-    case 38: return ks_guard_put(any(), bytes(), bytes(), ANY(ks_put_options));
-    case 39: return ks_guard_txn(any(), txn());
-    case 40: return ks_campaign(any(), bytes(), bytes(), lock_options());
-    case 41: return ks_proclaim(any(), bytes());
-    case 42: return ks_leader(any(), bytes());
-    case 43: return ks_observe_next(any());
-    case 44: return ks_barrier_hold(any(), bytes());
-    case 45: return ks_barrier_release(any(), bytes());
-    case 46: return ks_barrier_wait(any(), bytes());
-    case 47: return ks_enqueue(any(), bytes(), bytes());
-    case 48: return ks_dequeue(any(), bytes(), integer());
-    case 49: return ks_register(any(), bytes(), text(), text(), integer());
-    case 50: return ks_registration_changed(any(), chance(2) ? &status : NULL);
-    case 51: return ks_withdraw(any());
-    case 52: return ks_resolve(any(), bytes());
-    case 53: return ks_resolver_changed(any(), chance(2) ? &no_endpoints : NULL);
-    case 54: return ks_resolver_sync(any());
-    case 55: return ks_cache_open(any(), keys(), (size_t)integer());
-    case 56: return ks_cache_sync(any());
-    case 57: return ks_cache_reach(any(), integer());
-    case 58: return ks_subscription_next(any(), (size_t)integer());
-    case 59: return ks_member_status(any());
-    case 60: return chance(50) > 0 ? NULL : ks_defragment(any());
-    case 61: return ks_hash(any(), integer());
-    case 62: return ks_alarms(any());
-    case 63: return ks_disarm(any(), (uint64_t)integer(), small());
-    case 64: return ks_move_leader(any(), (uint64_t)integer());
-    case 65: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
-    case 66: return ks_member_list(any(), chance(2));
-    case 67: return ks_member_add(any(), urls, chance(2) ? 4 : SIZE_MAX, true);
-    case 68: return chance(2) ? ks_member_remove(any(), (uint64_t)integer()) : ks_member_promote(any(), (uint64_t)integer());
-    case 69: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? urls : NULL, chance(5));
-    case 70: return chance(2) ? ks_auth_status(any()) : chance(2) ? ks_auth_enable(any()) : ks_auth_disable(any());
-    case 71: return chance(2) ? ks_user_add(any(), text(), text()) : ks_user_change_password(any(), text(), text());
-    case 72: return chance(2) ? ks_user_delete(any(), text()) : chance(2) ? ks_user_roles(any(), text()) : ks_user_list(any());
-    case 73: return chance(2) ? ks_user_grant_role(any(), text(), "k") : ks_user_revoke_role(any(), text(), NULL);
-    case 74: return ks_lock_list(any(), bytes());
-    case 75: return ks_job_start(any(), bytes(), integer(), chance(2));
-    case 76: return ks_job_finish(any(), small(), bytes());
-    case 77: return ks_job_list(any(), bytes());
-    default:
-        switch (chance(6)) {
-        case 0: return ks_role_add(any(), text());
-        case 1: return ks_role_delete(any(), text());
-        case 2: return ks_role_permissions(any(), text());
-        case 3: return ks_role_list(any());
-        case 4: return ks_role_grant(any(), text(), small(), keys());
-        default: return ks_role_revoke(any(), text(), keys());
-        }
+    case 2: return chance(50) > 0 ? NULL : ks_close(any());
+    case 3: return ks_get(any(), bytes());
+    case 4: return ks_range(any(), keys(), range_options());
+    case 5: return ks_scan_next(any());
+    case 6: return chance(2) ? ks_put(any(), bytes(), bytes(), ANY(ks_put_options)) : ks_put_if(any(), bytes(), bytes(), integer(), ANY(ks_put_options));
+    case 7: return chance(2) ? ks_delete(any(), keys(), ANY(ks_delete_options)) : ks_delete_if(any(), keys(), integer(), ANY(ks_delete_options));
+    case 8: return ks_compact(any(), integer(), chance(2));
+    case 9: return ks_txn_run(any(), txn());
+    case 10: return ks_update_read(any());
+    case 11: return ks_update_write(any(), bytes());
+    case 12: return ks_stm_begin(any());
+    case 13: return ks_stm_get(any(), bytes());
+    case 14: return ks_stm_range(any(), keys());
+    case 15: return ks_stm_commit(any());
+    case 16: return ks_watch(any(), keys(), watch_options());
+    case 17: return ks_watch_next(any(), (size_t)integer());
+    case 18: return ks_lease_grant(any(), integer());
+    case 19: return ks_lease_time_to_live(any(), integer(), chance(2));
+    case 20: return ks_session_open(any(), integer());
+    case 21: return ks_session_lost(any());
+    case 22: return ks_session_put(any(), bytes(), bytes());
+    case 23: return ks_session_close(any());
+    case 24: return ks_lock(any(), bytes(), lock_options());
+    case 25: return ks_try_lock(any(), bytes(), lock_options());
+    case 26: return ks_read_lock(any(), bytes(), lock_options());
+    case 27: return ks_try_read_lock(any(), bytes(), lock_options());
+    case 28: return ks_write_lock(any(), bytes(), lock_options());
+    case 29: return ks_try_write_lock(any(), bytes(), lock_options());
+    case 30: return ks_acquire(any(), bytes(), integer(), lock_options());
+    case 31: return ks_try_acquire(any(), bytes(), integer(), lock_options());
+    case 32: return ks_unlock(any());
+    case 33: return ks_guard_lost(any());
+    case 34: return ks_guard_put(any(), bytes(), bytes(), ANY(ks_put_options));
+    case 35: return ks_guard_txn(any(), txn());
+    case 36: return ks_campaign(any(), bytes(), bytes(), lock_options());
+    case 37: return ks_proclaim(any(), bytes());
+    case 38: return ks_leader(any(), bytes());
+    case 39: return ks_observe_next(any());
+    case 40: return ks_barrier_hold(any(), bytes());
+    case 41: return ks_barrier_release(any(), bytes());
+    case 42: return ks_barrier_wait(any(), bytes());
+    case 43: return ks_enqueue(any(), bytes(), bytes());
+    case 44: return ks_dequeue(any(), bytes(), integer());
+    case 45: return ks_register(any(), bytes(), text(), text(), integer());
+    case 46: return ks_registration_changed(any(), chance(2) ? &status : NULL);
+    case 47: return ks_withdraw(any());
+    case 48: return ks_resolve(any(), bytes());
+    case 49: return ks_resolver_changed(any(), chance(2) ? &no_endpoints : NULL);
+    case 50: return ks_resolver_sync(any());
+    case 51: return ks_cache_open(any(), keys(), (size_t)integer());
+    case 52: return ks_cache_sync(any());
+    case 53: return ks_cache_reach(any(), integer());
+    case 54: return ks_subscription_next(any(), (size_t)integer());
+    case 55: return chance(50) > 0 ? NULL : ks_defragment(any());
+    case 56: return ks_disarm(any(), (uint64_t)integer(), small());
+    case 57: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
+    case 58: return ks_member_list(any(), chance(2));
+    case 59: return ks_member_add(any(), urls, chance(2) ? 4 : SIZE_MAX, true);
+    case 60: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? urls : NULL, chance(5));
+    case 61: return ks_user_add(any(), text(), text());
+    case 62: return chance(2) ? ks_user_grant_role(any(), text(), "k") : ks_user_revoke_role(any(), text(), NULL);
+    case 63: return ks_job_start(any(), bytes(), integer(), chance(2));
+    case 64: return ks_job_finish(any(), small(), bytes());
+    case 65: return ks_role_grant(any(), text(), small(), keys());
+    case 66: return ks_role_revoke(any(), text(), keys());
+    default: return forwarded_call();
     }
 }
 
@@ -334,4 +318,35 @@ int main(void) {
     check(ks_server_pid(server) != 0);
     ks_free(url);
     ks_free(server);
+}
+
+// From here on, bindings/generate writes the code.
+
+static ks_call *forwarded_call(void) {
+    switch (chance(23)) {
+    case 0: return ks_lease_list(any());
+    case 1: return ks_lock_list(any(), bytes());
+    case 2: return ks_job_list(any(), bytes());
+    case 3: return ks_sync_endpoints(any());
+    case 4: return ks_lease_keep_alive(any(), integer());
+    case 5: return ks_lease_revoke(any(), integer());
+    case 6: return ks_member_status(any());
+    case 7: return ks_hash(any(), integer());
+    case 8: return ks_alarms(any());
+    case 9: return ks_move_leader(any(), (uint64_t)integer());
+    case 10: return ks_member_remove(any(), (uint64_t)integer());
+    case 11: return ks_member_promote(any(), (uint64_t)integer());
+    case 12: return ks_auth_enable(any());
+    case 13: return ks_auth_disable(any());
+    case 14: return ks_auth_status(any());
+    case 15: return ks_user_delete(any(), text());
+    case 16: return ks_user_roles(any(), text());
+    case 17: return ks_user_list(any());
+    case 18: return ks_user_change_password(any(), text(), text());
+    case 19: return ks_role_add(any(), text());
+    case 20: return ks_role_delete(any(), text());
+    case 21: return ks_role_permissions(any(), text());
+    case 22: return ks_role_list(any());
+    default: return NULL;
+    }
 }

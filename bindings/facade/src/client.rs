@@ -139,11 +139,6 @@ impl Client {
         })
     }
 
-    /// Reads the members' client URLs from the cluster and uses them as endpoints from now on.
-    pub fn sync_endpoints(&self) -> Call<Vec<String>> {
-        self.call(|client| async move { client.sync_endpoints().await })
-    }
-
     /// Whether the client was closed.
     pub fn is_closed(&self) -> bool {
         self.0.origin.closed.load(Ordering::Relaxed)

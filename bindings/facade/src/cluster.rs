@@ -22,18 +22,8 @@ impl Client {
         self.call(move |client| async move { client.add_member(peer_urls, is_learner).await })
     }
 
-    /// Removes a member.
-    pub fn remove_member(&self, id: u64) -> Call<Members> {
-        self.call(move |client| async move { client.remove_member(id).await })
-    }
-
     /// Changes the URLs at which the other members reach this member.
     pub fn update_member(&self, id: u64, peer_urls: Vec<String>) -> Call<Members> {
         self.call(move |client| async move { client.update_member(id, peer_urls).await })
-    }
-
-    /// Promotes a learner to a voting member.
-    pub fn promote_member(&self, id: u64) -> Call<Members> {
-        self.call(move |client| async move { client.promote_member(id).await })
     }
 }

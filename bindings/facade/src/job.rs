@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_client as client;
-use keystead_client::JobStatus;
 use keystead_client::bytes::Bytes;
 
 use crate::call::Call;
@@ -34,11 +33,6 @@ impl Client {
                 inner: Arc::new(ProcessLocal::new(run)),
             }))
         })
-    }
-
-    /// Lists the jobs whose names begin with `prefix`, with their last runs.
-    pub fn jobs(&self, prefix: Bytes) -> Call<Vec<JobStatus>> {
-        self.call(|client| async move { client.jobs(prefix).await })
     }
 }
 

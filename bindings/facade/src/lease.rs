@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keystead_client::{Granted, Header, TimeToLive};
+use keystead_client::{Granted, TimeToLive};
 
 use crate::call::Call;
 use crate::client::Client;
@@ -11,16 +11,6 @@ impl Client {
     /// Grants a lease.
     pub fn grant(&self, ttl: Duration) -> Call<Granted> {
         self.call(move |client| async move { client.grant(ttl).await })
-    }
-
-    /// Revokes a lease and deletes the keys that are attached to it.
-    pub fn revoke(&self, lease: i64) -> Call<Header> {
-        self.call(move |client| async move { client.revoke(lease).await })
-    }
-
-    /// Renews a lease once.
-    pub fn keep_alive_once(&self, lease: i64) -> Call<Duration> {
-        self.call(move |client| async move { client.keep_alive_once(lease).await })
     }
 
     /// Reads the remaining time of a lease and, if `keys` is true, the keys that are attached to it.
@@ -32,10 +22,5 @@ impl Client {
                 client.time_to_live(lease).await
             }
         })
-    }
-
-    /// Lists all leases.
-    pub fn leases(&self) -> Call<Vec<i64>> {
-        self.call(|client| async move { client.leases().await })
     }
 }

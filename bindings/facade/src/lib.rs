@@ -11,7 +11,8 @@
 //! A thread that waits for a single request usually runs it itself, without the I/O thread (`blocking.rs`).
 //!
 //! [`runtime`] holds the process's one runtime, [`fork`] keeps forked children away from it, and [`logs`] holds the client's log records.
-//! Each other file covers one subject, such as locks; each method creates a call.
+//! Each other file covers one subject, such as locks; each method creates a call. `forwarded.rs` is generated: it has the
+//! methods that add nothing to the client's.
 //! This crate never touches an interpreter, a callback or a lock of a language.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
@@ -38,6 +39,7 @@ mod connect;
 mod election;
 mod error;
 pub mod fork;
+mod forwarded;
 mod job;
 mod kv;
 mod lease;

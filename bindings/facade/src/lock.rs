@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{
-    Leadership, LockGuard, LockQueue, Loss, Put, PutResult, SessionState, Txn, TxnResult,
-};
+use keystead_client::{Leadership, LockGuard, Loss, Put, PutResult, SessionState, Txn, TxnResult};
 
 use crate::call::Call;
 use crate::client::Client;
@@ -66,11 +64,6 @@ impl Client {
             name,
             by: SessionChoice::new(session, ttl),
         }
-    }
-
-    /// Lists the held locks whose names begin with `prefix`, with their holders and waiting clients.
-    pub fn locks(&self, prefix: Bytes) -> Call<Vec<LockQueue>> {
-        self.call(|client| async move { client.locks(prefix).await })
     }
 }
 

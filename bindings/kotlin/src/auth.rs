@@ -9,22 +9,11 @@ use crate::method::Method;
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let client: Client = args.object()?;
     Ok(Some(match method {
-        "Auth.enable" => client.enable_auth().into(),
-        "Auth.disable" => client.disable_auth().into(),
-        "Auth.status" => client.auth_status().into(),
         "Auth.addUser" => client
             .add_user(args.text()?, args.optional(Arguments::text)?)
             .into(),
-        "Auth.deleteUser" => client.delete_user(args.text()?).into(),
-        "Auth.user" => client.user(args.text()?).into(),
-        "Auth.users" => client.users().into(),
-        "Auth.changePassword" => client.change_password(args.text()?, args.text()?).into(),
         "Auth.grantRole" => client.grant_role(args.text()?, args.text()?).into(),
         "Auth.revokeRole" => client.revoke_role(args.text()?, args.text()?).into(),
-        "Auth.addRole" => client.add_role(args.text()?).into(),
-        "Auth.deleteRole" => client.delete_role(args.text()?).into(),
-        "Auth.role" => client.role(args.text()?).into(),
-        "Auth.roles" => client.roles().into(),
         "Auth.grantPermission" => {
             let role = args.text()?;
             let access = Access::from_word(args.word()?)?;

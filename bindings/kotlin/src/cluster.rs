@@ -12,12 +12,10 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Cluster.addMember" => client
             .add_member(args.list(Arguments::text)?, args.flag()?)
             .into(),
-        "Cluster.removeMember" => client.remove_member(args.member_id()?).into(),
         "Cluster.updateMember" => {
             let id = args.member_id()?;
             client.update_member(id, args.list(Arguments::text)?).into()
         }
-        "Cluster.promoteMember" => client.promote_member(args.member_id()?).into(),
         _ => return Ok(None),
     }))
 }

@@ -6,8 +6,8 @@ use crate::arguments::Arguments;
 use crate::method::{Method, Submit, caught};
 use crate::reply::Reply;
 use crate::{
-    auth, cache, client, cluster, election, job, kv, lease, lock, maintenance, objects, recipes,
-    registry, server, session, stm, threads, txn, update, watch,
+    auth, cache, client, cluster, election, forwarded, job, kv, lease, lock, maintenance, objects,
+    recipes, registry, server, session, stm, threads, txn, update, watch,
 };
 
 /// Prepares the call that a request names. A wrong request is a call that fails.
@@ -35,6 +35,9 @@ fn failed(error: Error) -> Call<()> {
 }
 
 fn find(name: &str, request: &mut Arguments<'_>) -> Result<Method> {
+    if let Some(found) = forwarded::method(name, request)? {
+        return Ok(found);
+    }
     let (noun, _) = name.split_once('.').unwrap_or((name, ""));
     let found = match noun {
         "Client" => client::method(name, request)?,

@@ -25,10 +25,6 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             let exit_code = exit_code.map_err(|error| Error::invalid(error.to_string()))?;
             run.finish(exit_code, args.bytes()?).into()
         }
-        "Job.list" => {
-            let client: Client = args.object()?;
-            client.jobs(args.bytes()?).into()
-        }
         _ => return Ok(None),
     }))
 }

@@ -9,10 +9,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     let client: Client = args.object()?;
     Ok(Some(match method {
         "Lease.grant" => client.grant(arguments::ttl(args.duration()?)?).into(),
-        "Lease.revoke" => client.revoke(args.natural()?).into(),
-        "Lease.keepAlive" => client.keep_alive_once(args.natural()?).into(),
         "Lease.timeToLive" => client.time_to_live(args.natural()?, args.flag()?).into(),
-        "Lease.list" => client.leases().into(),
         _ => return Ok(None),
     }))
 }

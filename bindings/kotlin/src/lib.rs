@@ -21,6 +21,7 @@ mod cluster;
 mod dispatch;
 mod election;
 mod exports;
+mod forwarded;
 mod job;
 mod kv;
 mod lease;

@@ -33,10 +33,6 @@ fn lock(args: &mut Arguments<'_>) -> Result<Lock> {
 }
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if method == "Lock.list" {
-        let client: Client = args.object()?;
-        return Ok(Some(client.locks(args.bytes()?).into()));
-    }
     let lock = lock(args)?;
     Ok(Some(match method {
         "Lock.lock" => lock.lock(args.limit()?).into(),

@@ -9,16 +9,11 @@ use crate::method::Method;
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let client: Client = args.object()?;
     Ok(Some(match method {
-        "Maintenance.status" => client.status().into(),
-        "Maintenance.defragment" => client.defragment().into(),
-        "Maintenance.hash" => client.hash(args.natural()?).into(),
-        "Maintenance.alarms" => client.alarms().into(),
         "Maintenance.disarm" => {
             let member_id = args.member_id()?;
             let kind = AlarmKind::from_word(args.word()?)?;
             client.disarm(Alarm { member_id, kind }).into()
         }
-        "Maintenance.moveLeader" => client.move_leader(args.member_id()?).into(),
         "Maintenance.saveSnapshot" => client.save_snapshot(args.text()?.into()).into(),
         _ => return Ok(None),
     }))

@@ -14,37 +14,9 @@ use crate::client::Client;
 
 #[pymethods]
 impl Client {
-    fn enable_auth(&self) -> Call {
-        self.0.enable_auth().into()
-    }
-
-    fn disable_auth(&self) -> Call {
-        self.0.disable_auth().into()
-    }
-
-    fn auth_status(&self) -> Call {
-        self.0.auth_status().into()
-    }
-
     #[pyo3(signature = (name, password))]
     fn add_user(&self, name: String, password: Option<String>) -> Call {
         self.0.add_user(name, password).into()
-    }
-
-    fn delete_user(&self, name: String) -> Call {
-        self.0.delete_user(name).into()
-    }
-
-    fn user(&self, name: String) -> Call {
-        self.0.user(name).into()
-    }
-
-    fn users(&self) -> Call {
-        self.0.users().into()
-    }
-
-    fn change_password(&self, name: String, password: String) -> Call {
-        self.0.change_password(name, password).into()
     }
 
     fn grant_role(&self, user: String, role: String) -> Call {
@@ -53,22 +25,6 @@ impl Client {
 
     fn revoke_role(&self, user: String, role: String) -> Call {
         self.0.revoke_role(user, role).into()
-    }
-
-    fn add_role(&self, name: String) -> Call {
-        self.0.add_role(name).into()
-    }
-
-    fn delete_role(&self, name: String) -> Call {
-        self.0.delete_role(name).into()
-    }
-
-    fn role(&self, name: String) -> Call {
-        self.0.role(name).into()
-    }
-
-    fn roles(&self) -> Call {
-        self.0.roles().into()
     }
 
     #[pyo3(signature = (role, access, key, end, prefix, from_key))]

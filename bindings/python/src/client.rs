@@ -98,10 +98,6 @@ impl Client {
         self.0.at(endpoint).into()
     }
 
-    fn sync_endpoints(&self) -> Call {
-        self.0.sync_endpoints().into()
-    }
-
     #[getter]
     fn endpoints(&self) -> Vec<String> {
         self.0.endpoints().to_vec()

@@ -20,16 +20,8 @@ impl Client {
         self.0.add_member(peer_urls, is_learner).into()
     }
 
-    fn remove_member(&self, id: MemberId) -> Call {
-        self.0.remove_member(id.0).into()
-    }
-
     fn update_member(&self, id: MemberId, peer_urls: Vec<String>) -> Call {
         self.0.update_member(id.0, peer_urls).into()
-    }
-
-    fn promote_member(&self, id: MemberId) -> Call {
-        self.0.promote_member(id.0).into()
     }
 }
 

@@ -30,14 +30,6 @@ impl Client {
         let every = arguments::period(every.0).map_err(refused)?;
         Ok(self.0.start_job(self::name(name)?, every, retry).into())
     }
-
-    fn jobs(&self, prefix: Data) -> Call {
-        self.0.jobs(prefix.0).into()
-    }
-
-    fn locks(&self, prefix: Data) -> Call {
-        self.0.locks(prefix.0).into()
-    }
 }
 
 #[pymethods]

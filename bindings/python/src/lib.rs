@@ -13,6 +13,7 @@ mod client;
 mod cluster;
 mod election;
 mod errors;
+mod forwarded;
 mod job;
 mod kv;
 mod lease;

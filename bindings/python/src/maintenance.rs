@@ -10,29 +10,13 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::{answers, list};
-use crate::args::{MemberId, Natural, refused};
+use crate::args::{MemberId, refused};
 use crate::call::Call;
 use crate::client::Client;
 use crate::records::Header;
 
 #[pymethods]
 impl Client {
-    fn status(&self) -> Call {
-        self.0.status().into()
-    }
-
-    fn defragment(&self) -> Call {
-        self.0.defragment().into()
-    }
-
-    fn hash(&self, revision: Natural) -> Call {
-        self.0.hash(revision.0).into()
-    }
-
-    fn alarms(&self) -> Call {
-        self.0.alarms().into()
-    }
-
     fn disarm(&self, member_id: MemberId, kind: &str) -> PyResult<Call> {
         let kind = AlarmKind::from_word(kind).map_err(refused)?;
         let alarm = Alarm {
@@ -40,10 +24,6 @@ impl Client {
             kind,
         };
         Ok(self.0.disarm(alarm).into())
-    }
-
-    fn move_leader(&self, target: MemberId) -> Call {
-        self.0.move_leader(target.0).into()
     }
 
     fn save_snapshot(&self, path: PathBuf) -> Call {

@@ -16,7 +16,6 @@ NOUNS = {noun: methods for noun, methods in API.items() if noun != "scenarios"}
 def here(methods, face):
     """The methods of a class that Python's sync or asyncio client must have."""
     for name, said in methods.items():
-        said = said if isinstance(said, dict) else {}
         others_only = "only" in said and "python" not in said["only"]
         if "python" not in said.get("without", {}) and not others_only and said.get("face", face) == face:
             yield name
@@ -43,7 +42,7 @@ def test_the_table_lists_every_class():
 def test_every_method_has_its_scenario_and_it_was_run(request):
     """Checks the other tests of this run, so it runs last."""
     said = [entry for methods in NOUNS.values() for entry in methods.values()]
-    scenarios = {entry if isinstance(entry, str) else entry["scenario"] for entry in said}
+    scenarios = {entry["scenario"] for entry in said}
     scenarios |= set(API["scenarios"]["names"])
     names = {f"test_{scenario}" for scenario in scenarios}
     collected = {item.originalname for item in request.session.items}

@@ -28,6 +28,31 @@ static inline bool ks_succeeds(ks_call *call, int64_t wait_ms, ks_error **error)
 }
 
 KS_MUST_USE
+static inline ks_header *ks_wait_user_add(ks_client *client, const char *name, const char *password, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_user_add(client, name, password), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_user_grant_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_user_grant_role(client, name, role), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_user_revoke_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_user_revoke_role(client, name, role), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_role_grant(ks_client *client, const char *name, int access, ks_keys keys, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_role_grant(client, name, access, keys), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_role_revoke(ks_client *client, const char *name, ks_keys keys, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_role_revoke(client, name, keys), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_header *ks_wait_auth_enable(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_auth_enable(client), wait_ms, error));
 }
@@ -40,11 +65,6 @@ static inline ks_header *ks_wait_auth_disable(ks_client *client, int64_t wait_ms
 KS_MUST_USE
 static inline ks_auth_state *ks_wait_auth_status(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_auth_state, ks_wait(ks_auth_status(client), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_user_add(ks_client *client, const char *name, const char *password, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_user_add(client, name, password), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -68,16 +88,6 @@ static inline ks_header *ks_wait_user_change_password(ks_client *client, const c
 }
 
 KS_MUST_USE
-static inline ks_header *ks_wait_user_grant_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_user_grant_role(client, name, role), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_user_revoke_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_user_revoke_role(client, name, role), wait_ms, error));
-}
-
-KS_MUST_USE
 static inline ks_header *ks_wait_role_add(ks_client *client, const char *name, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_role_add(client, name), wait_ms, error));
 }
@@ -95,16 +105,6 @@ static inline ks_permissions *ks_wait_role_permissions(ks_client *client, const 
 KS_MUST_USE
 static inline ks_texts *ks_wait_role_list(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_texts, ks_wait(ks_role_list(client), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_role_grant(ks_client *client, const char *name, int access, ks_keys keys, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_role_grant(client, name, access, keys), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_role_revoke(ks_client *client, const char *name, ks_keys keys, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_role_revoke(client, name, keys), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -136,13 +136,13 @@ static inline ks_client *ks_wait_at(ks_client *client, const char *endpoint, int
   return KS_CAST(ks_client, ks_wait(ks_at(client, endpoint), wait_ms, error));
 }
 
+static inline bool ks_wait_close(ks_client *client, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_close(client), wait_ms, error);
+}
+
 KS_MUST_USE
 static inline ks_texts *ks_wait_sync_endpoints(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_texts, ks_wait(ks_sync_endpoints(client), wait_ms, error));
-}
-
-static inline bool ks_wait_close(ks_client *client, int64_t wait_ms, ks_error **error) {
-  return ks_succeeds(ks_close(client), wait_ms, error);
 }
 
 KS_MUST_USE
@@ -156,13 +156,13 @@ static inline ks_member *ks_wait_member_add(ks_client *client, const char *const
 }
 
 KS_MUST_USE
-static inline ks_members *ks_wait_member_remove(ks_client *client, uint64_t id, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_members, ks_wait(ks_member_remove(client, id), wait_ms, error));
+static inline ks_members *ks_wait_member_update(ks_client *client, uint64_t id, const char *const *peer_urls, size_t len, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_members, ks_wait(ks_member_update(client, id, peer_urls, len), wait_ms, error));
 }
 
 KS_MUST_USE
-static inline ks_members *ks_wait_member_update(ks_client *client, uint64_t id, const char *const *peer_urls, size_t len, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_members, ks_wait(ks_member_update(client, id, peer_urls, len), wait_ms, error));
+static inline ks_members *ks_wait_member_remove(ks_client *client, uint64_t id, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_members, ks_wait(ks_member_remove(client, id), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -249,18 +249,8 @@ static inline ks_lease *ks_wait_lease_grant(ks_client *client, int64_t ttl_ms, i
 }
 
 KS_MUST_USE
-static inline int64_t *ks_wait_lease_keep_alive(ks_client *client, int64_t lease, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(int64_t, ks_wait(ks_lease_keep_alive(client, lease), wait_ms, error));
-}
-
-KS_MUST_USE
 static inline ks_lease_status *ks_wait_lease_time_to_live(ks_client *client, int64_t lease, bool keys, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_lease_status, ks_wait(ks_lease_time_to_live(client, lease, keys), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_lease_revoke(ks_client *client, int64_t lease, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_lease_revoke(client, lease), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -269,8 +259,13 @@ static inline ks_leases *ks_wait_lease_list(ks_client *client, int64_t wait_ms, 
 }
 
 KS_MUST_USE
-static inline ks_locks *ks_wait_lock_list(ks_client *client, ks_bytes prefix, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_locks, ks_wait(ks_lock_list(client, prefix), wait_ms, error));
+static inline int64_t *ks_wait_lease_keep_alive(ks_client *client, int64_t lease, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(int64_t, ks_wait(ks_lease_keep_alive(client, lease), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_lease_revoke(ks_client *client, int64_t lease, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_lease_revoke(client, lease), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -333,6 +328,21 @@ static inline ks_txn_result *ks_wait_guard_txn(ks_guard *guard, const ks_txn *tx
 }
 
 KS_MUST_USE
+static inline ks_locks *ks_wait_lock_list(ks_client *client, ks_bytes prefix, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_locks, ks_wait(ks_lock_list(client, prefix), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_alarm_list *ks_wait_disarm(ks_client *client, uint64_t member_id, int kind, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_alarm_list, ks_wait(ks_disarm(client, member_id, kind), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_snapshot *ks_wait_save_snapshot(ks_client *client, const char *file, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_snapshot, ks_wait(ks_save_snapshot(client, file), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_status *ks_wait_member_status(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_status, ks_wait(ks_member_status(client), wait_ms, error));
 }
@@ -353,18 +363,8 @@ static inline ks_alarm_list *ks_wait_alarms(ks_client *client, int64_t wait_ms, 
 }
 
 KS_MUST_USE
-static inline ks_alarm_list *ks_wait_disarm(ks_client *client, uint64_t member_id, int kind, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_alarm_list, ks_wait(ks_disarm(client, member_id, kind), wait_ms, error));
-}
-
-KS_MUST_USE
 static inline ks_header *ks_wait_move_leader(ks_client *client, uint64_t target, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_move_leader(client, target), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_snapshot *ks_wait_save_snapshot(ks_client *client, const char *file, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_snapshot, ks_wait(ks_save_snapshot(client, file), wait_ms, error));
 }
 
 KS_MUST_USE

@@ -1,14 +1,21 @@
 """A cache: a copy of a key range in memory that is kept up to date."""
 
-from collections.abc import Mapping
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from types import TracebackType
+from typing import Any, Self, TypeVar, overload
 
 from ._errors import KeysteadError
-from ._modes import Blocking, OnLoop, awaited
+from ._modes import Blocking, OnLoop, Returns, awaited
+from ._native import KeyValue
 from ._reopened import Reopened
-from ._values import Lag, cache_notice
+from ._values import CacheNotice, Data, Lag, Length, cache_notice
+
+_T = TypeVar("_T")
 
 
-class CacheVerbs(Reopened, Mapping):
+class CacheVerbs(Reopened, Mapping[bytes, KeyValue]):
     """A copy of a key range in memory: a mapping from keys, `str` or `bytes`, to `KeyValue`.
 
     All keys are of one revision at any moment. Reading sends nothing and returns the keys as they were
@@ -18,41 +25,48 @@ class CacheVerbs(Reopened, Mapping):
     child, its first use waits until the keys are loaded again.
     """
 
-    def __getitem__(self, key):
+    def __getitem__(self, key: Data) -> KeyValue:
         if (found := self._native.get(key)) is None:
             raise KeyError(key)
         return found
 
-    def __contains__(self, key):
+    def __contains__(self, key: object) -> bool:
         return self._native.get(key) is not None
 
-    def __len__(self):
+    def __len__(self) -> int:
         return self._native.len()
 
-    def __iter__(self):
+    def __iter__(self) -> Iterator[bytes]:
         return iter([kv.key for kv in self._native.all()[1]])
 
-    def range(self, key=None, *, end=None, prefix=None, from_key=None):
+    def range(
+        self,
+        key: Data | None = None,
+        *,
+        end: Data | None = None,
+        prefix: Data | None = None,
+        from_key: Data | None = None,
+    ) -> tuple[int, list[KeyValue]]:
         """Reads some of the keys from memory, all at one revision: (revision, list of `KeyValue`)."""
         return self._native.range(key, end, prefix, from_key)
 
-    def lag(self):
+    def lag(self) -> Lag:
         """How far the cache is behind the server: a `Lag`."""
         return Lag(*self._native.lag())
 
-    def sync(self):
+    def sync(self) -> Returns[int]:
         """Waits until the cache contains every write that finished before this call. Returns the revision."""
         return self._run(self._native.sync())
 
-    def reach(self, revision):
+    def reach(self, revision: int) -> Returns[None]:
         """Waits until the cache contains every write up to `revision`."""
         return self._run(self._native.reach(revision))
 
-    def subscribe(self):
+    def subscribe(self) -> CacheSubscription:
         """Returns a subscription to iterate over: first all keys, then every change."""
         return self._Subscription(self._native.subscribe())
 
-    def close(self):
+    def close(self) -> None:
         """Closes the cache and its subscriptions and frees the memory. Later calls raise `Closed`. Closing it again
         does nothing. Never blocks.
         """
@@ -65,47 +79,60 @@ class CacheVerbs(Reopened, Mapping):
             kept = "that is closed"
         return f"<{type(self).__name__} {kept}>"
 
-    __hash__ = object.__hash__
+    def __hash__(self) -> int:
+        return object.__hash__(self)
 
-    def __eq__(self, other):
+    def __eq__(self, other: object) -> bool:
         return self is other
 
 
 class Cache(CacheVerbs, Blocking):
     __doc__ = CacheVerbs.__doc__
 
-    def get(self, key, default=None, *, linearizable=False):
+    @overload
+    def get(self, key: Data, default: None = None, *, linearizable: bool = False) -> KeyValue | None: ...
+    @overload
+    def get(self, key: Data, default: _T, *, linearizable: bool = False) -> KeyValue | _T: ...
+    def get(self, key: Data, default: object = None, *, linearizable: bool = False) -> object:
         """Reads one key from memory, or returns `default`. With `linearizable=True` the result includes every write
         that finished before this call, which takes one request to the server.
         """
         found = self._run(self._native.get_linearizable(key)) if linearizable else self._native.get(key)
         return default if found is None else found
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self.close()
 
 
 class AsyncCache(CacheVerbs, OnLoop):
     __doc__ = CacheVerbs.__doc__
 
-    def get(self, key, default=None):
+    @overload
+    def get(self, key: Data, default: None = None) -> KeyValue | None: ...
+    @overload
+    def get(self, key: Data, default: _T) -> KeyValue | _T: ...
+    def get(self, key: Data, default: object = None) -> object:
         """Reads one key from memory, or returns `default`."""
         found = self._native.get(key)
         return default if found is None else found
 
-    def get_linearizable(self, key):
+    def get_linearizable(self, key: Data) -> Returns[KeyValue | None]:
         """Reads one key, or returns None. The result includes every write that finished before this call, which
         takes one request to the server.
         """
         return self._run(self._native.get_linearizable(key))
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self.close()
 
 
@@ -116,11 +143,11 @@ class SubscriptionVerbs:
     end of the block.
     """
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
         self._taken = []
 
-    def cancel(self):
+    def cancel(self) -> None:
         """Cancels the subscription, which then returns nothing more. Never blocks."""
         self._taken = []
         self._native.cancel()
@@ -135,7 +162,7 @@ class SubscriptionVerbs:
 class CacheSubscription(SubscriptionVerbs, Blocking):
     __doc__ = SubscriptionVerbs.__doc__
 
-    def next(self, timeout=None):
+    def next(self, timeout: Length | None = None) -> CacheNotice | None:
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """
@@ -143,18 +170,20 @@ class CacheSubscription(SubscriptionVerbs, Blocking):
             return self._taken.pop()
         return self._first(self._run(self._native.next_batch(1000, timeout)))
 
-    def __iter__(self):
+    def __iter__(self) -> Self:
         return self
 
-    def __next__(self):
+    def __next__(self) -> CacheNotice:
         if (notice := self.next()) is None:
             raise StopIteration
         return notice
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self.cancel()
 
 
@@ -162,7 +191,7 @@ class AsyncCacheSubscription(SubscriptionVerbs, OnLoop):
     __doc__ = SubscriptionVerbs.__doc__
 
     @awaited
-    async def next(self, timeout=None):
+    async def next(self, timeout: Length | None = None) -> CacheNotice | None:
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """
@@ -170,18 +199,20 @@ class AsyncCacheSubscription(SubscriptionVerbs, OnLoop):
             return self._taken.pop()
         return self._first(await self._run(self._native.next_batch(1000, timeout)))
 
-    def __aiter__(self):
+    def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self):
+    async def __anext__(self) -> CacheNotice:
         if (notice := await self.next()) is None:
             raise StopAsyncIteration
         return notice
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self.cancel()
 
 

@@ -1,8 +1,13 @@
 """The client, for threads and for asyncio. Both share their methods and the native core."""
 
+from __future__ import annotations
+
 import contextlib
 import functools
 import json
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from types import TracebackType
+from typing import Any, Literal, Self, TypeVar
 
 from . import _log, _native
 from ._blocks import Site
@@ -12,8 +17,9 @@ from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
 from ._job import AsyncJob, Job
 from ._kv import KvVerbs
-from ._lock import AsyncLock, Lock
-from ._modes import Blocking, OnLoop, awaited
+from ._lock import AsyncLock, Guard, Lock
+from ._modes import Blocking, OnLoop, Opens, Returns, awaited
+from ._native import Header, KeyValue
 from ._operate import (
     AsyncAuth,
     AsyncCluster,
@@ -35,8 +41,10 @@ from ._recipes import (
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session, SessionVerbs
 from ._stm import AsyncStm, Stm
-from ._values import jobs, locks
+from ._values import Data, HasLease, JobStatus, Length, LockQueue, jobs, locks
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
+
+_T = TypeVar("_T")
 
 
 class ClientVerbs(KvVerbs):
@@ -66,21 +74,21 @@ class ClientVerbs(KvVerbs):
 
     def watch(
         self,
-        key=None,
+        key: Data | None = None,
         *,
-        end=None,
-        prefix=None,
-        from_key=None,
-        start_revision=0,
-        state_first=False,
-        prev_kv=False,
-        no_put=False,
-        no_delete=False,
-        progress=False,
-        buffer_bytes=0,
-        on_gap="reset",
-        most_keys=100_000,
-    ):
+        end: Data | None = None,
+        prefix: Data | None = None,
+        from_key: Data | None = None,
+        start_revision: int = 0,
+        state_first: bool = False,
+        prev_kv: bool = False,
+        no_put: bool = False,
+        no_delete: bool = False,
+        progress: bool = False,
+        buffer_bytes: int = 0,
+        on_gap: Literal["reset", "diff", "fail"] = "reset",
+        most_keys: int = 100_000,
+    ) -> Opens[Watch]:
         """Watches keys, from now on or from `start_revision`. Every write that starts after this call has returned
         is reported.
 
@@ -123,7 +131,7 @@ class ClientVerbs(KvVerbs):
 
     # Leases and sessions.
 
-    def session(self, ttl=10):
+    def session(self, ttl: Length = 10) -> Opens[Session]:
         """Grants a lease of `ttl`, at least one second, and keeps it alive. Returns a session, which is a context
         manager.
 
@@ -135,7 +143,7 @@ class ClientVerbs(KvVerbs):
         """
         return self._open(self._native.session(ttl), functools.partial(self._Session, place=Site().place))
 
-    def lease(self, ttl):
+    def lease(self, ttl: Length) -> Returns[Lease]:
         """Grants a lease of `ttl`, at least one second. The client does not renew it by itself.
 
         >>> client.put("invitation", "for a minute", lease=client.lease("1m"))
@@ -144,19 +152,21 @@ class ClientVerbs(KvVerbs):
         """
         return self._run(self._native.grant(ttl), lambda granted: self._Lease(self._native, *granted))
 
-    def revoke(self, lease):
+    def revoke(self, lease: int | HasLease) -> Returns[Header]:
         """Revokes a lease and deletes the keys that are attached to it. Takes a lease, a session or a lease id.
         Raises `LeaseNotFound`.
         """
         return self._run(self._native.revoke(lease))
 
-    def leases(self):
+    def leases(self) -> Returns[list[int]]:
         """The ids of all leases: a list."""
         return self._run(self._native.leases())
 
     # Locks, elections and recipes.
 
-    def lock(self, name, *, timeout=None, ttl=None, session=None):
+    def lock(
+        self, name: Data, *, timeout: Length | None = None, ttl: Length | None = None, session: Session | None = None
+    ) -> Lock:
         """A lock. Sends nothing until it is entered as a context manager, which returns a guard. It is also a
         decorator, and has `acquire` and `release`.
 
@@ -174,7 +184,9 @@ class ClientVerbs(KvVerbs):
             timeout = _native.seconds(timeout)
         return self._Lock(self._native.lock(name, _native_of(session), ttl), self._native.key_space, timeout)
 
-    def try_lock(self, name, *, ttl=None, session=None):
+    def try_lock(
+        self, name: Data, *, ttl: Length | None = None, session: Session | None = None
+    ) -> Returns[Guard | None]:
         """Takes a lock if it is free. Returns its guard, or None.
 
         >>> if guard := client.try_lock("locks/report"):
@@ -187,7 +199,7 @@ class ClientVerbs(KvVerbs):
         """
         return self.lock(name, ttl=ttl, session=session).try_lock()
 
-    def locks(self, prefix=""):
+    def locks(self, prefix: Data = "") -> Returns[list[LockQueue]]:
         """The held locks whose names begin with `prefix`, with their holders and waiting clients: a list of `LockQueue`.
 
         >>> for lock in client.locks("locks/"):
@@ -198,7 +210,7 @@ class ClientVerbs(KvVerbs):
         """
         return self._run(self._native.locks(prefix), locks)
 
-    def rwlock(self, name, *, ttl=None, session=None):
+    def rwlock(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> RwLock:
         """A reader-writer lock. Sends nothing yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.rwlock("locks/table").write(timeout="5s") as guard:
@@ -209,7 +221,9 @@ class ClientVerbs(KvVerbs):
         """
         return self._RwLock(self._native.rwlock(name, _native_of(session), ttl), self._native.key_space)
 
-    def semaphore(self, name, permits, *, ttl=None, session=None):
+    def semaphore(
+        self, name: Data, permits: int, *, ttl: Length | None = None, session: Session | None = None
+    ) -> Semaphore:
         """A semaphore. Sends nothing yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.semaphore("downloads", 3).acquire(timeout="1m"):
@@ -221,7 +235,7 @@ class ClientVerbs(KvVerbs):
         native = self._native.semaphore(name, permits, _native_of(session), ttl)
         return self._Semaphore(native, self._native.key_space, permits)
 
-    def barrier(self, name):
+    def barrier(self, name: Data) -> Barrier:
         """A barrier. Sends nothing yet.
 
         >>> client.barrier("deployment").wait(timeout="10m")
@@ -230,7 +244,7 @@ class ClientVerbs(KvVerbs):
         """
         return self._Barrier(self._native.barrier(name))
 
-    def queue(self, name):
+    def queue(self, name: Data) -> Queue:
         """A queue. Sends nothing yet.
 
         >>> client.queue("jobs").enqueue("job 1")
@@ -243,7 +257,7 @@ class ClientVerbs(KvVerbs):
         """
         return self._Queue(self._native.queue(name))
 
-    def election(self, name, *, ttl=None, session=None):
+    def election(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Election:
         """An election. Sends nothing yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.election("elections/scheduler").campaign("10.0.0.1:8080") as leadership:
@@ -256,7 +270,7 @@ class ClientVerbs(KvVerbs):
 
     # Jobs.
 
-    def job(self, name, *, every, retry=False):
+    def job(self, name: Data, *, every: Length, retry: bool = False) -> Job:
         """A job that runs once in each period of length `every`, on whichever host enters it first as a context manager.
 
         The block gets a `JobRun`, or None if there is nothing to do. The job fails if the block raises an exception.
@@ -273,13 +287,15 @@ class ClientVerbs(KvVerbs):
         """
         return self._Job(lambda: self._native.start_job(name, every, retry))
 
-    def jobs(self, prefix=""):
+    def jobs(self, prefix: Data = "") -> Returns[list[JobStatus]]:
         """The jobs whose names begin with `prefix`, with the results of their last runs: a list of `JobStatus`."""
         return self._run(self._native.jobs(prefix), jobs)
 
     # Services and caches.
 
-    def register(self, service, address, *, metadata=None, ttl=None):
+    def register(
+        self, service: Data, address: str, *, metadata: Any = None, ttl: Length | None = None
+    ) -> Opens[Registration]:
         """Registers an address of a service. Returns a registration, which is a context manager.
 
         If this process dies, the registration disappears after `ttl` (10 s by default). `metadata` is any value that
@@ -294,7 +310,7 @@ class ClientVerbs(KvVerbs):
         call = self._native.register(service, address, json.dumps(metadata), ttl)
         return self._open(call, functools.partial(self._Registration, client=self._native, place=Site().place))
 
-    def resolve(self, service):
+    def resolve(self, service: Data) -> Opens[Resolver]:
         """Follows the registered addresses of a service. Returns a resolver, which is a context manager and already
         knows every address that was registered before this call.
 
@@ -309,7 +325,15 @@ class ClientVerbs(KvVerbs):
         opening = functools.partial(self._native.resolve, service)
         return self._open(opening(), functools.partial(self._Resolver, opening=opening))
 
-    def cache(self, key=None, *, end=None, prefix=None, from_key=None, most_bytes=0):
+    def cache(
+        self,
+        key: Data | None = None,
+        *,
+        end: Data | None = None,
+        prefix: Data | None = None,
+        from_key: Data | None = None,
+        most_bytes: int = 0,
+    ) -> Opens[Cache]:
         """Keeps a copy of a key range in memory, in at most `most_bytes` (256 MiB by default). Returns a cache that
         holds all keys already: a mapping and a context manager.
 
@@ -331,45 +355,45 @@ class ClientVerbs(KvVerbs):
     # The client itself.
 
     @property
-    def maintenance(self):
+    def maintenance(self) -> Maintenance:
         """Maintenance of a member: status, defragmentation, alarms, snapshots."""
         return self._Maintenance(self._native)
 
     @property
-    def cluster(self):
+    def cluster(self) -> Cluster:
         """Cluster membership."""
         return self._Cluster(self._native)
 
     @property
-    def auth(self):
+    def auth(self) -> Auth:
         """Users, roles and permissions."""
         return self._Auth(self._native)
 
     @property
-    def endpoints(self):
+    def endpoints(self) -> list[str]:
         """The endpoints that the client was created with: a list."""
         return self._native.endpoints
 
     @property
-    def closed(self):
+    def closed(self) -> bool:
         """Whether the client was closed."""
         return self._native.closed
 
-    def namespace(self, prefix):
+    def namespace(self, prefix: Data) -> Self:
         """The same client, limited to the keys that start with `prefix` within its current namespace. Closing either
         closes both.
         """
         return self._view(self._native.namespace(prefix))
 
-    def with_options(self, *, deadline=None, requires_leader=None):
+    def with_options(self, *, deadline: Length | None = None, requires_leader: bool | None = None) -> Self:
         """The same client with another `deadline` or `requires_leader` for its calls. Closing either closes both."""
         return self._view(self._native.with_options(deadline, requires_leader))
 
-    def at(self, endpoint):
+    def at(self, endpoint: str) -> Returns[Self]:
         """A client of one endpoint only, for calls to a certain member. It connects with its first call."""
         return self._run(self._native.at(endpoint), self._view)
 
-    def sync_endpoints(self):
+    def sync_endpoints(self) -> Returns[list[str]]:
         """Reads the members' client URLs from the cluster and uses them as endpoints from now on. Returns them as a
         list.
         """
@@ -417,24 +441,24 @@ class Client(ClientVerbs, Blocking):
 
     def __init__(
         self,
-        endpoints=None,
+        endpoints: str | Iterable[str] | None = None,
         *,
-        user=None,
-        password=None,
-        ca=None,
-        cert=None,
-        key=None,
-        server_name=None,
-        insecure_skip_verify=None,
-        namespace=None,
-        deadline=None,
-        requires_leader=None,
-        dial_timeout=None,
-        sync_interval=None,
-        nameservers=None,
-        from_env=False,
-        lazy=False,
-    ):
+        user: str | None = None,
+        password: str | None = None,
+        ca: str | None = None,
+        cert: str | None = None,
+        key: str | None = None,
+        server_name: str | None = None,
+        insecure_skip_verify: bool | None = None,
+        namespace: Data | None = None,
+        deadline: Length | None = None,
+        requires_leader: bool | None = None,
+        dial_timeout: Length | None = None,
+        sync_interval: Length | None = None,
+        nameservers: Sequence[str] | None = None,
+        from_env: bool = False,
+        lazy: bool = False,
+    ) -> None:
         """Connects to one of the endpoints, chosen at random. With `lazy=True` it connects with its first call.
 
         `endpoints` is a list or a text with commas of "https://host:port", "http://host:port", "host:port",
@@ -477,7 +501,9 @@ class Client(ClientVerbs, Blocking):
                 self.revoke(lease)
             raise
 
-    def update(self, key, decide, *, lease=None):
+    def update(
+        self, key: Data, decide: Callable[[KeyValue | None], Data | None], *, lease: int | HasLease | None = None
+    ) -> Header:
         """Reads a key, computes its new value and writes it back.
 
         `decide` gets the `KeyValue`, or None if the key does not exist, and returns the new value, or None to delete
@@ -494,7 +520,14 @@ class Client(ClientVerbs, Blocking):
             current = update.current()
         return done
 
-    def stm(self, work, *, isolation="serializable_snapshot"):
+    def stm(
+        self,
+        work: Callable[[Stm], _T],
+        *,
+        isolation: Literal[
+            "serializable_snapshot", "serializable", "repeatable_reads", "read_committed"
+        ] = "serializable_snapshot",
+    ) -> _T:
         """Runs `work` as an atomic transaction: it reads and writes keys as if it were the only client.
 
         `work` gets a `Stm` for its reads and writes, which are committed together when it returns; `stm` then returns
@@ -521,20 +554,22 @@ class Client(ClientVerbs, Blocking):
                 return done
 
     @property
-    def aio(self):
+    def aio(self) -> AsyncClient:
         """The same client for asyncio. Both share all connections and options."""
         return AsyncClient._view(self._native)
 
-    def close(self):
+    def close(self) -> None:
         """Closes the client. Revokes the leases of its sessions, which takes one second at most. Later calls raise
         `Closed`. Closing it again does nothing.
         """
         self._finish(self._native.close())
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self.close()
 
 
@@ -550,23 +585,23 @@ class AsyncClient(ClientVerbs, OnLoop):
 
     def __init__(
         self,
-        endpoints=None,
+        endpoints: str | Iterable[str] | None = None,
         *,
-        user=None,
-        password=None,
-        ca=None,
-        cert=None,
-        key=None,
-        server_name=None,
-        insecure_skip_verify=None,
-        namespace=None,
-        deadline=None,
-        requires_leader=None,
-        dial_timeout=None,
-        sync_interval=None,
-        nameservers=None,
-        from_env=False,
-    ):
+        user: str | None = None,
+        password: str | None = None,
+        ca: str | None = None,
+        cert: str | None = None,
+        key: str | None = None,
+        server_name: str | None = None,
+        insecure_skip_verify: bool | None = None,
+        namespace: Data | None = None,
+        deadline: Length | None = None,
+        requires_leader: bool | None = None,
+        dial_timeout: Length | None = None,
+        sync_interval: Length | None = None,
+        nameservers: Sequence[str] | None = None,
+        from_env: bool = False,
+    ) -> None:
         """Takes the options of `Client`. Connects when it is entered as a context manager, otherwise with its first
         call.
         """
@@ -603,7 +638,9 @@ class AsyncClient(ClientVerbs, OnLoop):
             raise
 
     @awaited
-    async def update(self, key, decide, *, lease=None):
+    async def update(
+        self, key: Data, decide: Callable[[KeyValue | None], Data | None], *, lease: int | HasLease | None = None
+    ) -> Header:
         """Reads a key, computes its new value and writes it back.
 
         `decide` gets the `KeyValue`, or None if the key does not exist, and returns the new value, or None to delete
@@ -621,7 +658,14 @@ class AsyncClient(ClientVerbs, OnLoop):
         return done
 
     @awaited
-    async def stm(self, work, *, isolation="serializable_snapshot"):
+    async def stm(
+        self,
+        work: Callable[[AsyncStm], Awaitable[_T]],
+        *,
+        isolation: Literal[
+            "serializable_snapshot", "serializable", "repeatable_reads", "read_committed"
+        ] = "serializable_snapshot",
+    ) -> _T:
         """Runs `work`, an async function, as an atomic transaction: it reads and writes keys as if it were the only
         client.
 
@@ -649,20 +693,22 @@ class AsyncClient(ClientVerbs, OnLoop):
                 return done
 
     @property
-    def sync(self):
+    def sync(self) -> Client:
         """The same client for threads. Both share all connections and options."""
         return Client._view(self._native)
 
     @awaited
-    async def close(self):
+    async def close(self) -> None:
         """Closes the client. Revokes the leases of its sessions, which takes one second at most. Later calls raise
         `Closed`. Closing it again does nothing.
         """
         await self._finish(self._native.close())
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> Self:
         await self._run(self._native.connect())
         return self
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         await self.close()

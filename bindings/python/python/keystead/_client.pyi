@@ -1,3 +1,5 @@
+# bindings/generate writes this file from the annotations in _client.py.
+
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
@@ -9,16 +11,7 @@ from ._lock import AsyncGuard, AsyncLock, Guard, Lock
 from ._modes import Opening
 from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
 from ._operate import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance
-from ._recipes import (
-    AsyncBarrier,
-    AsyncQueue,
-    AsyncRwLock,
-    AsyncSemaphore,
-    Barrier,
-    Queue,
-    RwLock,
-    Semaphore,
-)
+from ._recipes import AsyncBarrier, AsyncQueue, AsyncRwLock, AsyncSemaphore, Barrier, Queue, RwLock, Semaphore
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
@@ -28,26 +21,6 @@ from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 _T = TypeVar("_T")
 
 class Client:
-    def __init__(
-        self,
-        endpoints: str | Iterable[str] | None = None,
-        *,
-        user: str | None = None,
-        password: str | None = None,
-        ca: str | None = None,
-        cert: str | None = None,
-        key: str | None = None,
-        server_name: str | None = None,
-        insecure_skip_verify: bool | None = None,
-        namespace: Data | None = None,
-        deadline: Length | None = None,
-        requires_leader: bool | None = None,
-        dial_timeout: Length | None = None,
-        sync_interval: Length | None = None,
-        nameservers: Sequence[str] | None = None,
-        from_env: bool = False,
-        lazy: bool = False,
-    ) -> None: ...
     def get(self, key: Data) -> KeyValue | None: ...
     def range(
         self,
@@ -107,28 +80,8 @@ class Client:
         if_value: Data | None = None,
     ) -> DeleteResult: ...
     def txn(
-        self,
-        when: Sequence[Compare] = (),
-        then: Sequence[Op] = (),
-        otherwise: Sequence[Op] = (),
-        *,
-        once: bool = False,
+        self, when: Sequence[Compare] = (), then: Sequence[Op] = (), otherwise: Sequence[Op] = (), *, once: bool = False
     ) -> TxnResult: ...
-    def update(
-        self,
-        key: Data,
-        decide: Callable[[KeyValue | None], Data | None],
-        *,
-        lease: int | HasLease | None = None,
-    ) -> Header: ...
-    def stm(
-        self,
-        work: Callable[[Stm], _T],
-        *,
-        isolation: Literal[
-            "serializable_snapshot", "serializable", "repeatable_reads", "read_committed"
-        ] = "serializable_snapshot",
-    ) -> _T: ...
     def compact(self, revision: int, *, physical: bool = False) -> Header: ...
     def watch(
         self,
@@ -145,19 +98,14 @@ class Client:
         progress: bool = False,
         buffer_bytes: int = 0,
         on_gap: Literal["reset", "diff", "fail"] = "reset",
-        most_keys: int = 100_000,
+        most_keys: int = 100000,
     ) -> Watch: ...
     def session(self, ttl: Length = 10) -> Session: ...
     def lease(self, ttl: Length) -> Lease: ...
     def revoke(self, lease: int | HasLease) -> Header: ...
     def leases(self) -> list[int]: ...
     def lock(
-        self,
-        name: Data,
-        *,
-        timeout: Length | None = None,
-        ttl: Length | None = None,
-        session: Session | None = None,
+        self, name: Data, *, timeout: Length | None = None, ttl: Length | None = None, session: Session | None = None
     ) -> Lock: ...
     def try_lock(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Guard | None: ...
     def locks(self, prefix: Data = "") -> list[LockQueue]: ...
@@ -197,15 +145,6 @@ class Client:
     def with_options(self, *, deadline: Length | None = None, requires_leader: bool | None = None) -> Self: ...
     def at(self, endpoint: str) -> Self: ...
     def sync_endpoints(self) -> list[str]: ...
-    @property
-    def aio(self) -> AsyncClient: ...
-    def close(self) -> None: ...
-    def __enter__(self) -> Self: ...
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None: ...
-
-class AsyncClient:
     def __init__(
         self,
         endpoints: str | Iterable[str] | None = None,
@@ -224,7 +163,28 @@ class AsyncClient:
         sync_interval: Length | None = None,
         nameservers: Sequence[str] | None = None,
         from_env: bool = False,
+        lazy: bool = False,
     ) -> None: ...
+    def update(
+        self, key: Data, decide: Callable[[KeyValue | None], Data | None], *, lease: int | HasLease | None = None
+    ) -> Header: ...
+    def stm(
+        self,
+        work: Callable[[Stm], _T],
+        *,
+        isolation: Literal[
+            "serializable_snapshot", "serializable", "repeatable_reads", "read_committed"
+        ] = "serializable_snapshot",
+    ) -> _T: ...
+    @property
+    def aio(self) -> AsyncClient: ...
+    def close(self) -> None: ...
+    def __enter__(self) -> Self: ...
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None: ...
+
+class AsyncClient:
     def get(self, key: Data) -> Coroutine[Any, Any, KeyValue | None]: ...
     def range(
         self,
@@ -284,28 +244,8 @@ class AsyncClient:
         if_value: Data | None = None,
     ) -> Coroutine[Any, Any, DeleteResult]: ...
     def txn(
-        self,
-        when: Sequence[Compare] = (),
-        then: Sequence[Op] = (),
-        otherwise: Sequence[Op] = (),
-        *,
-        once: bool = False,
+        self, when: Sequence[Compare] = (), then: Sequence[Op] = (), otherwise: Sequence[Op] = (), *, once: bool = False
     ) -> Coroutine[Any, Any, TxnResult]: ...
-    def update(
-        self,
-        key: Data,
-        decide: Callable[[KeyValue | None], Data | None],
-        *,
-        lease: int | HasLease | None = None,
-    ) -> Coroutine[Any, Any, Header]: ...
-    def stm(
-        self,
-        work: Callable[[AsyncStm], Awaitable[_T]],
-        *,
-        isolation: Literal[
-            "serializable_snapshot", "serializable", "repeatable_reads", "read_committed"
-        ] = "serializable_snapshot",
-    ) -> Coroutine[Any, Any, _T]: ...
     def compact(self, revision: int, *, physical: bool = False) -> Coroutine[Any, Any, Header]: ...
     def watch(
         self,
@@ -322,7 +262,7 @@ class AsyncClient:
         progress: bool = False,
         buffer_bytes: int = 0,
         on_gap: Literal["reset", "diff", "fail"] = "reset",
-        most_keys: int = 100_000,
+        most_keys: int = 100000,
     ) -> Opening[AsyncWatch]: ...
     def session(self, ttl: Length = 10) -> Opening[AsyncSession]: ...
     def lease(self, ttl: Length) -> Coroutine[Any, Any, AsyncLease]: ...
@@ -378,6 +318,36 @@ class AsyncClient:
     def with_options(self, *, deadline: Length | None = None, requires_leader: bool | None = None) -> Self: ...
     def at(self, endpoint: str) -> Coroutine[Any, Any, Self]: ...
     def sync_endpoints(self) -> Coroutine[Any, Any, list[str]]: ...
+    def __init__(
+        self,
+        endpoints: str | Iterable[str] | None = None,
+        *,
+        user: str | None = None,
+        password: str | None = None,
+        ca: str | None = None,
+        cert: str | None = None,
+        key: str | None = None,
+        server_name: str | None = None,
+        insecure_skip_verify: bool | None = None,
+        namespace: Data | None = None,
+        deadline: Length | None = None,
+        requires_leader: bool | None = None,
+        dial_timeout: Length | None = None,
+        sync_interval: Length | None = None,
+        nameservers: Sequence[str] | None = None,
+        from_env: bool = False,
+    ) -> None: ...
+    def update(
+        self, key: Data, decide: Callable[[KeyValue | None], Data | None], *, lease: int | HasLease | None = None
+    ) -> Coroutine[Any, Any, Header]: ...
+    def stm(
+        self,
+        work: Callable[[AsyncStm], Awaitable[_T]],
+        *,
+        isolation: Literal[
+            "serializable_snapshot", "serializable", "repeatable_reads", "read_committed"
+        ] = "serializable_snapshot",
+    ) -> Coroutine[Any, Any, _T]: ...
     @property
     def sync(self) -> Client: ...
     def close(self) -> Coroutine[Any, Any, None]: ...

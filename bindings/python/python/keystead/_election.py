@@ -1,9 +1,14 @@
 """Elections."""
 
+from __future__ import annotations
+
+from typing import Any, Self
+
 from ._claims import Demand
 from ._lock import Taking, _AsyncGuard, _BlockingGuard
-from ._modes import Blocking, OnLoop
-from ._values import LeaderEvent
+from ._modes import Blocking, OnLoop, Opens, Returns
+from ._native import KeyValue
+from ._values import Data, LeaderEvent, Length
 
 
 class LeadershipVerbs:
@@ -12,17 +17,17 @@ class LeadershipVerbs:
     """
 
     @property
-    def term(self):
+    def term(self) -> int:
         """The leader's term, a number that is higher for each later leader. It is also the fencing token."""
         return self._native.fencing_token
 
-    def proclaim(self, value):
+    def proclaim(self, value: Data) -> Returns[None]:
         """Changes the value that observers of the election see. Raises `LockLost` if this candidate no longer leads;
         the value is then unchanged.
         """
         return self._run(self._native.proclaim(value))
 
-    def resign(self):
+    def resign(self) -> Returns[None]:
         """Resigns, so that the next candidate leads. Resigning again does nothing. Raises `LockLost` if this
         candidate had lost the leadership before.
         """
@@ -42,14 +47,14 @@ class ElectionVerbs(Taking):
     `concurrency.Election` with the same name take part in the same election.
     """
 
-    def __init__(self, native, key_space):
+    def __init__(self, native: Any, key_space: Any) -> None:
         self._native = native
         self._demand = Demand("leadership", key_space, native.name)
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def campaign(self, value, timeout=None):
+    def campaign(self, value: Data, timeout: Length | None = None) -> Opens[Leadership]:
         """Campaigns with `value` and waits until this candidate is elected. Returns the leadership, which is a
         context manager.
 
@@ -57,11 +62,11 @@ class ElectionVerbs(Taking):
         """
         return self._take(self._native.campaign(value, timeout), self._demand, timeout)
 
-    def leader(self):
+    def leader(self) -> Returns[KeyValue | None]:
         """The current leader's `KeyValue`, with the value that it proclaimed last. None if there is no leader."""
         return self._run(self._native.leader())
 
-    def observe(self):
+    def observe(self) -> LeaderObserver:
         """Observes the election: iterating returns the current leader, then every change."""
         return self._Observer(self._native.observe())
 
@@ -69,34 +74,34 @@ class ElectionVerbs(Taking):
 class LeaderObserver(Blocking):
     """The leaders of an election. Iterating returns `LeaderEvent`s and never ends."""
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
 
-    def next(self, timeout=None):
+    def next(self, timeout: Length | None = None) -> LeaderEvent:
         """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds."""
         return self._run(self._native.next(timeout), LeaderEvent._make)
 
-    def __iter__(self):
+    def __iter__(self) -> Self:
         return self
 
-    def __next__(self):
+    def __next__(self) -> LeaderEvent:
         return self.next()
 
 
 class AsyncLeaderObserver(OnLoop):
     __doc__ = LeaderObserver.__doc__
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
 
-    def next(self, timeout=None):
+    def next(self, timeout: Length | None = None) -> Returns[LeaderEvent]:
         """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds."""
         return self._run(self._native.next(timeout), LeaderEvent._make)
 
-    def __aiter__(self):
+    def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self):
+    async def __anext__(self) -> LeaderEvent:
         return await self.next()
 
 

@@ -1,6 +1,11 @@
 """Jobs that run once in a period."""
 
+from __future__ import annotations
+
 import traceback
+from collections.abc import Callable
+from types import TracebackType
+from typing import Any
 
 from ._blocks import Blocks, Site
 from ._errors import KeysteadError
@@ -11,8 +16,9 @@ class JobRun:
     """A run of a job that this process has to itself."""
 
     __slots__ = ("output",)
+    output: str
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.output = ""
 
     def __repr__(self):
@@ -34,12 +40,12 @@ class JobRun:
 class JobVerbs:
     """A job: a context manager whose block gets a `JobRun`, or None if there is nothing to do."""
 
-    def __init__(self, start):
+    def __init__(self, start: Callable[[], Any]) -> None:
         """`start` returns the native call that starts the job."""
         self._start = start
         self._blocks = Blocks()
 
-    def __bool__(self):
+    def __bool__(self) -> bool:
         raise TypeError("a job has no truth value: write `with client.job(...) as run:` and test `run`")
 
     def _begin(self, native):
@@ -60,10 +66,12 @@ class JobVerbs:
 class Job(JobVerbs, Blocking):
     __doc__ = JobVerbs.__doc__
 
-    def __enter__(self):
+    def __enter__(self) -> JobRun | None:
         return self._begin(self._run(self._start()))
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         if (finish := self._end(error)) is None:
             return
         try:
@@ -77,10 +85,12 @@ class Job(JobVerbs, Blocking):
 class AsyncJob(JobVerbs, OnLoop):
     __doc__ = JobVerbs.__doc__
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> JobRun | None:
         return self._begin(await self._run(self._start()))
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         if (finish := self._end(error)) is None:
             return
         try:

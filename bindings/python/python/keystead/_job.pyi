@@ -1,3 +1,5 @@
+# bindings/generate writes this file from the annotations in _job.py.
+
 from collections.abc import Callable
 from types import TracebackType
 from typing import Any

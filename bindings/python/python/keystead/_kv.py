@@ -1,8 +1,18 @@
 """The calls of a client that read and write keys."""
 
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal
+
+from ._modes import Returns
+from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
+from ._values import Data, HasLease, Length
+from ._watch import Scan
+
 
 class KvVerbs:
-    def get(self, key):
+    def get(self, key: Data) -> Returns[KeyValue | None]:
         """Reads one key, linearizably. Returns a `KeyValue`, or None if the key does not exist.
 
         >>> client.put("greeting", "hello")
@@ -17,23 +27,23 @@ class KvVerbs:
 
     def range(
         self,
-        key=None,
+        key: Data | None = None,
         *,
-        end=None,
-        prefix=None,
-        from_key=None,
-        limit=0,
-        revision=0,
-        sort_by=None,
-        descending=False,
-        serializable=False,
-        keys_only=False,
-        count_only=False,
-        min_mod_revision=0,
-        max_mod_revision=0,
-        min_create_revision=0,
-        max_create_revision=0,
-    ):
+        end: Data | None = None,
+        prefix: Data | None = None,
+        from_key: Data | None = None,
+        limit: int = 0,
+        revision: int = 0,
+        sort_by: Literal["key", "version", "create_revision", "mod_revision", "value"] | None = None,
+        descending: bool = False,
+        serializable: bool = False,
+        keys_only: bool = False,
+        count_only: bool = False,
+        min_mod_revision: int = 0,
+        max_mod_revision: int = 0,
+        min_create_revision: int = 0,
+        max_create_revision: int = 0,
+    ) -> Returns[RangeResult]:
         """Reads keys at one revision; 0 means the newest. Returns a `RangeResult`, which can be iterated over.
 
         `limit` 0 means all keys. `sort_by` is "key", "version", "create_revision", "mod_revision" or "value".
@@ -61,16 +71,16 @@ class KvVerbs:
 
     def scan(
         self,
-        key=None,
+        key: Data | None = None,
         *,
-        end=None,
-        prefix=None,
-        from_key=None,
-        revision=0,
-        page=0,
-        keys_only=False,
-        serializable=False,
-    ):
+        end: Data | None = None,
+        prefix: Data | None = None,
+        from_key: Data | None = None,
+        revision: int = 0,
+        page: int = 0,
+        keys_only: bool = False,
+        serializable: bool = False,
+    ) -> Scan:
         """Reads a range of any size, in pages of `page` keys (500 by default), all at one revision. Iterate over the
         result.
 
@@ -85,19 +95,19 @@ class KvVerbs:
 
     def put(
         self,
-        key,
-        value=None,
+        key: Data,
+        value: Data | None = None,
         *,
-        lease=None,
-        prev_kv=False,
-        ignore_value=False,
-        ignore_lease=False,
-        if_mod_revision=None,
-        if_value=None,
-        if_missing=False,
-        if_present=False,
-        ttl=None,
-    ):
+        lease: int | HasLease | None = None,
+        prev_kv: bool = False,
+        ignore_value: bool = False,
+        ignore_lease: bool = False,
+        if_mod_revision: int | None = None,
+        if_value: Data | None = None,
+        if_missing: bool = False,
+        if_present: bool = False,
+        ttl: Length | None = None,
+    ) -> Returns[PutResult]:
         """Writes one key. Returns a `PutResult`.
 
         `lease` is a lease, a session or a lease id that the key is attached to. Without it the key is attached to none.
@@ -124,15 +134,15 @@ class KvVerbs:
 
     def delete(
         self,
-        key=None,
+        key: Data | None = None,
         *,
-        end=None,
-        prefix=None,
-        from_key=None,
-        prev_kv=False,
-        if_mod_revision=None,
-        if_value=None,
-    ):
+        end: Data | None = None,
+        prefix: Data | None = None,
+        from_key: Data | None = None,
+        prev_kv: bool = False,
+        if_mod_revision: int | None = None,
+        if_value: Data | None = None,
+    ) -> Returns[DeleteResult]:
         """Deletes keys. Returns a `DeleteResult`. Deleting a key that does not exist is no error.
 
         A condition works as in `put` and needs a single key.
@@ -140,7 +150,9 @@ class KvVerbs:
         call = self._native.delete(key, end, prefix, from_key, prev_kv, if_mod_revision, if_value)
         return self._run(call)
 
-    def txn(self, when=(), then=(), otherwise=(), *, once=False):
+    def txn(
+        self, when: Sequence[Compare] = (), then: Sequence[Op] = (), otherwise: Sequence[Op] = (), *, once: bool = False
+    ) -> Returns[TxnResult]:
         """Runs the operations of `then` if every compare of `when` holds, otherwise those of `otherwise`, all at one
         revision.
 
@@ -169,7 +181,7 @@ class KvVerbs:
         """
         return self._run(self._native.txn(list(when), list(then), list(otherwise), once))
 
-    def compact(self, revision, *, physical=False):
+    def compact(self, revision: int, *, physical: bool = False) -> Returns[Header]:
         """Compacts the history before a revision. With `physical=True` it waits until the space is free. Raises
         `Compacted`, `FutureRevision`.
         """

@@ -1,15 +1,24 @@
 """Locks, and the guard of a held lock, permit or leadership."""
 
+from __future__ import annotations
+
 import contextlib
 import inspect
+from collections.abc import Callable, Coroutine, Sequence
+from types import TracebackType
+from typing import Any, Self, TypeVar
 
 from ._blocks import Blocks, Site
 from ._claims import Claim, Demand
 from ._errors import KeysteadError, LockTimeout
 from ._held import CancelledOnLoss
 from ._kept import Kept
-from ._modes import Blocking, OnLoop, awaited
-from ._values import State
+from ._modes import Blocking, OnLoop, Opens, Returns, awaited
+from ._native import Compare, Op, PutResult, TxnResult
+from ._values import Data, HasLease, Length, State
+
+_Function = TypeVar("_Function", bound=Callable[..., Any])
+_AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
 class GuardVerbs(Kept):
@@ -23,7 +32,7 @@ class GuardVerbs(Kept):
     with a `DroppedWarning`.
     """
 
-    def __init__(self, native, demand, site):
+    def __init__(self, native: Any, demand: Any, site: Any) -> None:
         self._native = native
         self._demand = demand
         self._place = site.place
@@ -34,46 +43,50 @@ class GuardVerbs(Kept):
         super().__del__()
 
     @property
-    def fencing_token(self):
+    def fencing_token(self) -> int:
         """A number that is higher for each later holder."""
         return self._native.fencing_token
 
     @property
-    def key(self):
+    def key(self) -> bytes:
         """The key that represents the lock, as bytes."""
         return self._native.key
 
     @property
-    def lease(self):
+    def lease(self) -> int:
         """The id of the lease that the key is attached to."""
         return self._native.lease
 
     @property
-    def state(self):
+    def state(self) -> State:
         """Whether it is held now, judged by the local clock: a `State`. Sends nothing."""
         return State(*self._native.state)
 
     @property
-    def held(self):
+    def held(self) -> bool:
         """Whether it is held now, judged by the local clock. Sends nothing."""
         return self.state.name != "lost"
 
-    def check(self):
+    def check(self) -> None:
         """Raises `LockLost` if it is no longer held, judged by the local clock. Sends nothing."""
         self._native.check()
 
-    def lost(self, timeout=None):
+    def lost(self, timeout: Length | None = None) -> Returns[str]:
         """Waits until it is lost or released. Returns the cause, one of those of `State.loss`.
 
         Raises `DeadlineExceeded` if it was still held after `timeout` seconds.
         """
         return self._run(self._native.lost(timeout))
 
-    def put(self, key, value, *, lease=None, prev_kv=False):
+    def put(
+        self, key: Data, value: Data, *, lease: int | HasLease | None = None, prev_kv: bool = False
+    ) -> Returns[PutResult]:
         """Writes one key if the lock is still held, atomically. Otherwise raises `LockLost` and writes nothing."""
         return self._run(self._native.put(key, value, lease, prev_kv))
 
-    def txn(self, when=(), then=(), otherwise=()):
+    def txn(
+        self, when: Sequence[Compare] = (), then: Sequence[Op] = (), otherwise: Sequence[Op] = ()
+    ) -> Returns[TxnResult]:
         """Runs a transaction of at most 127 operations if the lock is still held, atomically. Otherwise raises
         `LockLost` and runs neither branch.
         """
@@ -101,11 +114,13 @@ class GuardVerbs(Kept):
 
 
 class _BlockingGuard(GuardVerbs, Blocking):
-    def __enter__(self):
+    def __enter__(self) -> Self:
         self._begin_block()
         return self
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         if self._native.released:
             return
         if kind is None:
@@ -122,12 +137,14 @@ class _BlockingGuard(GuardVerbs, Blocking):
 class _AsyncGuard(GuardVerbs, OnLoop):
     _body = None
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> Self:
         self._begin_block()
         self._body = CancelledOnLoss(self._native.lost(None), lambda: self._native.released)
         return self
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         released = self._native.released
         cancelled = self._body is not None and self._body.end(error)
         if released and not cancelled:
@@ -148,7 +165,7 @@ class _AsyncGuard(GuardVerbs, OnLoop):
 class Guard(_BlockingGuard):
     __doc__ = GuardVerbs.__doc__
 
-    def unlock(self):
+    def unlock(self) -> None:
         """Releases the lock. Unlocking it again does nothing. Raises `LockLost` if it had been lost before."""
         self._release()
 
@@ -157,7 +174,7 @@ class AsyncGuard(_AsyncGuard):
     __doc__ = GuardVerbs.__doc__
 
     @awaited
-    async def unlock(self):
+    async def unlock(self) -> None:
         """Releases the lock. Unlocking it again does nothing. Raises `LockLost` if it had been lost before."""
         await self._release()
 
@@ -188,7 +205,7 @@ class LockVerbs(Taking):
     not reentrant: without a timeout, asking for it again inside its block raises `Deadlock`.
     """
 
-    def __init__(self, native, key_space, timeout):
+    def __init__(self, native: Any, key_space: Any, timeout: Length | None) -> None:
         self._native = native
         self._demand = Demand("lock", key_space, native.name)
         self._timeout = timeout
@@ -197,7 +214,7 @@ class LockVerbs(Taking):
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def lock(self, timeout=None):
+    def lock(self, timeout: Length | None = None) -> Opens[Guard]:
         """Takes the lock and returns its guard, which is a context manager. The lock is released when no reference to
         the guard is left.
 
@@ -206,11 +223,11 @@ class LockVerbs(Taking):
         """
         return self._lock(self._timeout if timeout is None else timeout)
 
-    def try_lock(self):
+    def try_lock(self) -> Returns[Guard | None]:
         """Takes the lock if it is free, otherwise returns None. It never joins the lock's queue."""
         return self._take_if_free(self._native.try_lock(), self._demand)
 
-    def release(self):
+    def release(self) -> Returns[None]:
         """Releases the lock that `acquire` took, on any thread or task. Raises `LockLost` if it had been lost before,
         and `RuntimeError` if this object has not acquired it.
         """
@@ -244,7 +261,7 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
     __doc__ = LockVerbs.__doc__
     _Guard = Guard
 
-    def acquire(self, blocking=True, timeout=None):
+    def acquire(self, blocking: bool = True, timeout: Length | None = None) -> bool:
         """Takes the lock, as `threading.Lock.acquire` does. This object keeps it until `release`.
 
         Returns false if it was not free within `timeout` seconds, or at once with `blocking=False`. The default is the
@@ -256,16 +273,18 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
             return False
         return True
 
-    def __call__(self, function):
+    def __call__(self, function: _Function) -> _Function:
         _refuse_generator(function)
         if inspect.iscoroutinefunction(function):
             raise TypeError("an async function needs the lock of an AsyncClient: use client.aio.lock(...)")
         return super().__call__(function)
 
-    def __enter__(self):
+    def __enter__(self) -> Guard:
         return self._keep(self.lock())
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         return self._blocks.end().__exit__(kind, error, traceback)
 
 
@@ -273,7 +292,7 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
     __doc__ = LockVerbs.__doc__
     _Guard = AsyncGuard
 
-    def acquire(self, blocking=True, timeout=None):
+    def acquire(self, blocking: bool = True, timeout: Length | None = None) -> Returns[bool]:
         """Takes the lock. This object keeps it until `release`. Unlike `async with`, it cancels no task when the lock
         is lost.
 
@@ -290,14 +309,16 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
             return False
         return True
 
-    def __call__(self, function):
+    def __call__(self, function: _AsyncFunction) -> _AsyncFunction:
         _refuse_generator(function)
         if not inspect.iscoroutinefunction(function):
             raise TypeError("a function that is not async needs the lock of a Client: use client.sync.lock(...)")
         return super().__call__(function)
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> AsyncGuard:
         return await self._keep(await self.lock()).__aenter__()
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         return await self._blocks.end().__aexit__(kind, error, traceback)

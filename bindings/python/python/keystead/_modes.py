@@ -4,6 +4,9 @@ with one of them.
 `_run` runs a call. `_open` runs a call whose result is a context manager; in asyncio its result can be awaited or
 entered. `_acquiring` is `_open` for a lock; given a demand, it first checks that the caller does not wait for itself.
 `_finish` runs a call that releases something: it continues in the background if its task or green thread is cancelled.
+
+A shared method is annotated with the classes for threads, and with `Returns` or `Opens` if it waits. From that,
+`bindings/generate` writes the stubs of both classes.
 """
 
 import asyncio
@@ -13,13 +16,23 @@ import os
 import sys
 import weakref
 from collections.abc import Coroutine
-from typing import NoReturn
+from typing import Generic, NoReturn, TypeVar
 
 from . import _green, _log, _native
 from ._claims import suspect
 from ._errors import KeysteadError
 
+_T = TypeVar("_T")
+
 _AWAIT_IS_MISSING = "`await` is missing: this is a call that has not run, not its result"
+
+
+class Returns(Generic[_T]):
+    """Annotates a method that waits. With threads it returns `_T`; in asyncio it returns a coroutine with that result."""
+
+
+class Opens(Generic[_T]):
+    """Like `Returns`, for a result that is a context manager. In asyncio the method returns an `Opening`."""
 
 
 def wait(call, cancellable=True):

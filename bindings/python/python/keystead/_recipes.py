@@ -1,17 +1,21 @@
 """Reader-writer locks, semaphores, barriers and queues, with the same keys as Go's recipes."""
 
+from __future__ import annotations
+
 import operator
 import sys
+from typing import Any
 
 from ._claims import Demand
 from ._lock import AsyncGuard, Guard, Taking
-from ._modes import Blocking, OnLoop
+from ._modes import Blocking, OnLoop, Opens, Returns
+from ._values import Data, Length
 
 
 class RwLockVerbs(Taking):
     """A reader-writer lock by name: many readers or one writer, in the order of the requests."""
 
-    def __init__(self, native, key_space):
+    def __init__(self, native: Any, key_space: Any) -> None:
         self._native = native
         self._reading = Demand("reader-writer lock", key_space, native.name, capacity=sys.maxsize)
         self._writing = self._reading._replace(units=sys.maxsize)
@@ -19,23 +23,23 @@ class RwLockVerbs(Taking):
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def read(self, timeout=None):
+    def read(self, timeout: Length | None = None) -> Opens[Guard]:
         """Takes the lock for reading, together with other readers. Returns a guard. Raises `LockTimeout` if it was
         not free within `timeout` seconds; 0 does not wait.
         """
         return self._take(self._native.read(timeout), self._reading, timeout)
 
-    def try_read(self):
+    def try_read(self) -> Returns[Guard | None]:
         """Takes the lock for reading if no writer holds it. Returns a guard, or None."""
         return self._take_if_free(self._native.try_read(), self._reading)
 
-    def write(self, timeout=None):
+    def write(self, timeout: Length | None = None) -> Opens[Guard]:
         """Takes the lock for writing. Returns a guard. Raises `LockTimeout` if it was not free within `timeout`
         seconds; 0 does not wait.
         """
         return self._take(self._native.write(timeout), self._writing, timeout)
 
-    def try_write(self):
+    def try_write(self) -> Returns[Guard | None]:
         """Takes the lock for writing if it is free. Returns a guard, or None."""
         return self._take_if_free(self._native.try_write(), self._writing)
 
@@ -43,20 +47,20 @@ class RwLockVerbs(Taking):
 class SemaphoreVerbs(Taking):
     """A semaphore by name. All clients must use the same number of permits."""
 
-    def __init__(self, native, key_space, permits):
+    def __init__(self, native: Any, key_space: Any, permits: int) -> None:
         self._native = native
         self._demand = Demand("semaphore", key_space, native.name, capacity=operator.index(permits))
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def acquire(self, timeout=None):
+    def acquire(self, timeout: Length | None = None) -> Opens[Guard]:
         """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; 0 does
         not wait.
         """
         return self._take(self._native.acquire(timeout), self._demand, timeout)
 
-    def try_acquire(self):
+    def try_acquire(self) -> Returns[Guard | None]:
         """Takes a permit if one is free. Returns a guard, or None."""
         return self._take_if_free(self._native.try_acquire(), self._demand)
 
@@ -64,23 +68,23 @@ class SemaphoreVerbs(Taking):
 class BarrierVerbs:
     """A barrier by name. While it is closed, `wait` blocks in every client."""
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def hold(self):
+    def hold(self) -> Returns[bool]:
         """Closes the barrier. Returns true if it was open."""
         return self._run(self._native.hold())
 
-    def release(self):
+    def release(self) -> Returns[bool]:
         """Opens the barrier, even if another client closed it, and lets all waiting clients continue. Returns true
         if it was closed.
         """
         return self._run(self._native.release())
 
-    def wait(self, timeout=None):
+    def wait(self, timeout: Length | None = None) -> Returns[None]:
         """Waits until the barrier is open. Raises `DeadlineExceeded` if it was still closed after `timeout` seconds;
         0 does not wait.
         """
@@ -90,19 +94,19 @@ class BarrierVerbs:
 class QueueVerbs:
     """A queue by name. Items leave it in the order in which they were added, and each goes to one client."""
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def enqueue(self, item):
+    def enqueue(self, item: Data) -> Returns[None]:
         """Adds an item to the end of the queue. If a call fails with an unknown outcome, repeating it may add the
         item twice.
         """
         return self._run(self._native.enqueue(item))
 
-    def dequeue(self, timeout=None):
+    def dequeue(self, timeout: Length | None = None) -> Returns[bytes]:
         """Takes the first item, as bytes, and waits for one if the queue is empty. Raises `DeadlineExceeded` if it
         was empty for `timeout` seconds; 0 does not wait.
 

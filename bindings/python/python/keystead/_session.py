@@ -1,12 +1,18 @@
 """Sessions, and leases that the client does not renew by itself."""
 
+from __future__ import annotations
+
 import threading
+from collections.abc import Callable
+from types import TracebackType
+from typing import Any, Self
 
 from ._errors import Forked, SessionLost
 from ._held import CancelledOnLoss
 from ._kept import Kept
-from ._modes import Blocking, OnLoop, wait
-from ._values import State, TimeToLive
+from ._modes import Blocking, OnLoop, Returns, wait
+from ._native import Header, PutResult
+from ._values import Data, Length, State, TimeToLive
 
 
 class SessionVerbs(Kept):
@@ -18,32 +24,32 @@ class SessionVerbs(Kept):
     with a `DroppedWarning`.
     """
 
-    def __init__(self, native, place):
+    def __init__(self, native: Any, place: Any) -> None:
         self._native = native
         self._place = place
         self._closed = False
 
     @property
-    def lease(self):
+    def lease(self) -> int:
         """The id of the session's lease."""
         return self._native.lease
 
     @property
-    def ttl(self):
+    def ttl(self) -> float:
         """The TTL that the server granted, in seconds."""
         return self._native.ttl
 
     @property
-    def state(self):
+    def state(self) -> State:
         """Whether the lease is valid now, judged by the local clock: a `State`. Sends nothing."""
         return State(*self._native.state)
 
     @property
-    def remaining(self):
+    def remaining(self) -> float:
         """How many seconds the lease stays valid if no further renewal succeeds; 0 if it is lost."""
         return self._native.remaining
 
-    def lost(self, timeout=None):
+    def lost(self, timeout: Length | None = None) -> Returns[str]:
         """Waits until the session is lost. Returns the cause, one of those of `State.loss`. Unless this process is
         paused, it returns before the server lets the lease expire.
 
@@ -51,11 +57,11 @@ class SessionVerbs(Kept):
         """
         return self._run(self._native.lost(timeout))
 
-    def put(self, key, value):
+    def put(self, key: Data, value: Data) -> Returns[PutResult]:
         """Writes a key that is deleted when the session ends. Raises `LeaseNotFound` if it has ended."""
         return self._run(self._native.put(key, value))
 
-    def close(self):
+    def close(self) -> Returns[None]:
         """Ends the session and deletes the keys attached to it, which also releases its locks. Closing it again does
         nothing.
         """
@@ -87,7 +93,7 @@ def _lost(loss):
 class Session(SessionVerbs, Blocking):
     __doc__ = SessionVerbs.__doc__
 
-    def on_lost(self, callback):
+    def on_lost(self, callback: Callable[[str], object]) -> None:
         """Calls `callback` with the cause when the session is lost or closed, on a thread of its own."""
         if not callable(callback):
             raise TypeError(f"expected a callable that takes the cause, not {type(callback).__name__}")
@@ -103,10 +109,12 @@ class Session(SessionVerbs, Blocking):
 
         threading.Thread(target=report, name="keystead-on-lost", daemon=True).start()
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         if (loss := self._loss()) is not None:
             if kind is None:
                 raise _lost(loss)
@@ -117,15 +125,17 @@ class Session(SessionVerbs, Blocking):
 class AsyncSession(SessionVerbs, OnLoop):
     __doc__ = SessionVerbs.__doc__
 
-    def __init__(self, native, place):
+    def __init__(self, native: Any, place: Any) -> None:
         super().__init__(native, place)
         self._body = None
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> Self:
         self._body = CancelledOnLoss(self._native.lost(None), lambda: self._closed)
         return self
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         cancelled = self._body.end(error)
         if (loss := self._loss()) is not None:
             if cancelled or kind is None:
@@ -139,22 +149,25 @@ class LeaseVerbs:
     `keep_alive`.
     """
 
-    def __init__(self, client, lease, ttl):
+    lease: int
+    ttl: float
+
+    def __init__(self, client: Any, lease: int, ttl: float) -> None:
         self._client = client
         self.lease = lease
         self.ttl = ttl
 
-    def keep_alive(self):
+    def keep_alive(self) -> Returns[float]:
         """Renews the lease once. Returns its remaining seconds. Raises `LeaseNotFound`."""
         return self._run(self._client.keep_alive_once(self.lease))
 
-    def time_to_live(self, *, keys=False):
+    def time_to_live(self, *, keys: bool = False) -> Returns[TimeToLive]:
         """Reads the remaining time of the lease and, with `keys=True`, the keys that are attached to it: a
         `TimeToLive`.
         """
         return self._run(self._client.time_to_live(self.lease, keys), TimeToLive._make)
 
-    def revoke(self):
+    def revoke(self) -> Returns[Header]:
         """Revokes the lease and deletes the keys that are attached to it. Raises `LeaseNotFound`."""
         return self._run(self._client.revoke(self.lease))
 

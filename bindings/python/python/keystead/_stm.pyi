@@ -1,3 +1,5 @@
+# bindings/generate writes this file from the annotations in _stm.py.
+
 from collections.abc import Coroutine
 from typing import Any
 

@@ -1,9 +1,15 @@
 """Watches and scans, which return their results in parts."""
 
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from types import TracebackType
+from typing import Any, Self
+
 from ._errors import Compacted
 from ._modes import Blocking, OnLoop, awaited
-from ._native import Diff, Event, Events, Reset
-from ._values import Lag
+from ._native import Diff, Event, Events, KeyValue, Reset
+from ._values import Lag, Length, Notice
 
 
 class WatchVerbs:
@@ -14,17 +20,17 @@ class WatchVerbs:
     single changes instead. Several threads or tasks may read from one watch; each notice goes to one of them.
     """
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
         # Notices that were fetched but not returned yet, in reverse order.
         self._taken = []
 
-    def cancel(self):
+    def cancel(self) -> None:
         """Ends the watch and drops the notices that were not read. Never blocks."""
         self._taken = []
         self._native.cancel()
 
-    def lag(self):
+    def lag(self) -> Lag:
         """How far the watch is behind the server: a `Lag`."""
         lag = self._native.lag()
         return Lag(0, float("inf"), 0, False) if lag is None else Lag(*lag)
@@ -64,7 +70,7 @@ def _changes(notice):
 class Watch(WatchVerbs, Blocking):
     __doc__ = WatchVerbs.__doc__
 
-    def next(self, timeout=None):
+    def next(self, timeout: Length | None = None) -> Notice | None:
         """Waits for the next notice. Returns None when the watch has ended.
 
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
@@ -74,13 +80,13 @@ class Watch(WatchVerbs, Blocking):
             return self._taken.pop()
         return self._first(self._run(self._native.next_batch(1000, timeout)))
 
-    def next_batch(self, most=1000, timeout=None):
+    def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
         if self._taken:
             return self._rest()
         return self._run(self._native.next_batch(most, timeout))
 
-    def events(self):
+    def events(self) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
         key.
 
@@ -90,18 +96,20 @@ class Watch(WatchVerbs, Blocking):
             for notice in batch:
                 yield from _changes(notice)
 
-    def __iter__(self):
+    def __iter__(self) -> Self:
         return self
 
-    def __next__(self):
+    def __next__(self) -> Notice:
         if (notice := self.next()) is None:
             raise StopIteration
         return notice
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind, error, traceback):
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self.cancel()
 
 
@@ -109,7 +117,7 @@ class AsyncWatch(WatchVerbs, OnLoop):
     __doc__ = WatchVerbs.__doc__
 
     @awaited
-    async def next(self, timeout=None):
+    async def next(self, timeout: Length | None = None) -> Notice | None:
         """Waits for the next notice. Returns None when the watch has ended. Cancelling it loses no notice.
 
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
@@ -120,13 +128,13 @@ class AsyncWatch(WatchVerbs, OnLoop):
         return self._first(await self._run(self._native.next_batch(1000, timeout)))
 
     @awaited
-    async def next_batch(self, most=1000, timeout=None):
+    async def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
         if self._taken:
             return self._rest()
         return await self._run(self._native.next_batch(most, timeout))
 
-    async def events(self):
+    async def events(self) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
         key.
 
@@ -137,39 +145,41 @@ class AsyncWatch(WatchVerbs, OnLoop):
                 for change in _changes(notice):
                     yield change
 
-    def __aiter__(self):
+    def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self):
+    async def __anext__(self) -> Notice:
         if (notice := await self.next()) is None:
             raise StopAsyncIteration
         return notice
 
-    async def __aenter__(self):
+    async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, kind, error, traceback):
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self.cancel()
 
 
 class Scan(Blocking):
     """The keys of a scan, in order and all at one revision. It reads nothing until the first key is requested."""
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
         self._page = iter(())
 
-    def pages(self):
+    def pages(self) -> Iterator[list[KeyValue]]:
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
         if rest := list(self._page):
             yield rest
         while (page := self._run(self._native.next_batch())) is not None:
             yield page
 
-    def __iter__(self):
+    def __iter__(self) -> Self:
         return self
 
-    def __next__(self):
+    def __next__(self) -> KeyValue:
         while True:
             for kv in self._page:
                 return kv
@@ -182,21 +192,21 @@ class Scan(Blocking):
 class AsyncScan(OnLoop):
     __doc__ = Scan.__doc__
 
-    def __init__(self, native):
+    def __init__(self, native: Any) -> None:
         self._native = native
         self._page = iter(())
 
-    async def pages(self):
+    async def pages(self) -> AsyncIterator[list[KeyValue]]:
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
         if rest := list(self._page):
             yield rest
         while (page := await self._run(self._native.next_batch())) is not None:
             yield page
 
-    def __aiter__(self):
+    def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self):
+    async def __anext__(self) -> KeyValue:
         while True:
             for kv in self._page:
                 return kv

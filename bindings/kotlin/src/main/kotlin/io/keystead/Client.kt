@@ -188,7 +188,7 @@ public class Client private constructor(
     public suspend fun revoke(lease: LeaseId): Header = request("Lease.revoke").long(lease.id).await { Header.read(this) }
 
     /** Lists all leases. */
-    public suspend fun leases(): List<LeaseId> = request("Lease.list").await { list { lease() } }
+    public suspend fun leases(): List<LeaseId> = request("Client.leases").await { list { lease() } }
 
     /** A lock by name. It is held by [session], or by the client's shared session of this [ttl], 10 seconds by default. Sends nothing. */
     public fun lock(name: String, session: Session? = null, ttl: Duration? = null): Lock = Lock(this, name, Owner(session, ttl))
@@ -198,7 +198,7 @@ public class Client private constructor(
 
     /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
     public suspend fun locks(prefix: String = ""): List<LockQueue> =
-        request("Lock.list").text(prefix).await { list { LockQueue.read(this) } }
+        request("Client.locks").text(prefix).await { list { LockQueue.read(this) } }
 
     /**
      * A job by name, which runs once in each period. Sends nothing.
@@ -210,7 +210,7 @@ public class Client private constructor(
 
     /** Lists the jobs whose names begin with [prefix], with their last runs. */
     public suspend fun jobs(prefix: String = ""): List<JobStatus> =
-        request("Job.list").text(prefix).await { list { JobStatus.read(this) } }
+        request("Client.jobs").text(prefix).await { list { JobStatus.read(this) } }
 
     /** A reader-writer lock by name. The arguments are those of [lock]. */
     public fun rwLock(name: String, session: Session? = null, ttl: Duration? = null): RwLock = RwLock(this, name, Owner(session, ttl))

@@ -8,6 +8,9 @@ import java.util.concurrent.CompletableFuture
 
 /** Users, roles and permissions. */
 public class Auth internal constructor(private val auth: io.keystead.Auth) {
+
+    // From here on, bindings/generate writes the code.
+
     /** Turns authentication on. Needs a user `root` with the role `root`. */
     public fun enable(): CompletableFuture<Void?> = done { auth.enable() }
 

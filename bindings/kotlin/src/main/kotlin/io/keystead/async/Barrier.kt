@@ -8,12 +8,6 @@ public class Barrier internal constructor(private val barrier: io.keystead.Barri
     /** The barrier's name. */
     public val name: String get() = barrier.name
 
-    /** Closes the barrier, so that others wait. True if it was open. */
-    public fun hold(): CompletableFuture<Boolean> = future { barrier.hold() }
-
-    /** Opens the barrier and lets all waiters continue. True if it was closed. */
-    public fun release(): CompletableFuture<Boolean> = future { barrier.release() }
-
     /**
      * Waits until the barrier is open.
      *
@@ -21,4 +15,12 @@ public class Barrier internal constructor(private val barrier: io.keystead.Barri
      */
     @JvmOverloads
     public fun await(timeout: Duration? = null): CompletableFuture<Void?> = done { barrier.wait(timeout.limit()) }
+
+    // From here on, bindings/generate writes the code.
+
+    /** Closes the barrier, so that others wait. True if it was open. */
+    public fun hold(): CompletableFuture<Boolean> = future { barrier.hold() }
+
+    /** Opens the barrier and lets all waiters continue. True if it was closed. */
+    public fun release(): CompletableFuture<Boolean> = future { barrier.release() }
 }

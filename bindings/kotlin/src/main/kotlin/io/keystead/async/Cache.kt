@@ -32,9 +32,6 @@ public class Cache internal constructor(private val cache: io.keystead.Cache) : 
     /** Reads a key including every write that finished before this call. The result is null if it does not exist. */
     public fun getLinearizable(key: String): CompletableFuture<KeyValue?> = future { cache.getLinearizable(key) }
 
-    /** Waits until the cache has every write that finished before this call. */
-    public fun sync(): CompletableFuture<Void?> = done { cache.sync() }
-
     /** Waits until the cache has every write up to a revision, for example that of a [io.keystead.PutResult]. */
     public fun reach(revision: Long): CompletableFuture<Void?> = done { cache.reach(Revision(revision)) }
 
@@ -46,4 +43,9 @@ public class Cache internal constructor(private val cache: io.keystead.Cache) : 
 
     /** Ends the cache and frees its keys. Later reads fail. */
     override fun close(): Unit = cache.close()
+
+    // From here on, bindings/generate writes the code.
+
+    /** Waits until the cache has every write that finished before this call. */
+    public fun sync(): CompletableFuture<Void?> = done { cache.sync() }
 }

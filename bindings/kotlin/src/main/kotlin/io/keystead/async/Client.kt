@@ -150,9 +150,6 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
     public fun lease(ttl: Duration): CompletableFuture<Lease> = future { Lease(client.lease(ttl.toKotlinDuration())) }
 
-    /** Revokes a lease and deletes the keys that are attached to it. */
-    public fun revoke(lease: Long): CompletableFuture<Header> = future { client.revoke(LeaseId(lease)) }
-
     /** Lists all leases. */
     public fun leases(): CompletableFuture<List<Long>> = future { client.leases().map { it.id } }
 
@@ -163,10 +160,6 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Takes a lock if it is free. The result is null otherwise. */
     @JvmOverloads
     public fun tryLock(name: String, owner: Owner = Owner.SHARED): CompletableFuture<Guard?> = lock(name, owner).tryLock()
-
-    /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
-    @JvmOverloads
-    public fun locks(prefix: String = ""): CompletableFuture<List<LockQueue>> = future { client.locks(prefix) }
 
     /**
      * A job by name, which runs once in each period. Sends nothing.
@@ -225,9 +218,6 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** A client of one endpoint only, with a connection of its own and otherwise the same options. */
     public fun at(endpoint: String): CompletableFuture<Client> = acquiring("a client") { Client(client.at(endpoint)) }
 
-    /** Reads the members' client URLs from the cluster and uses them as endpoints from now on. */
-    public fun syncEndpoints(): CompletableFuture<List<String>> = future { client.syncEndpoints() }
-
     /** The same client, limited to the keys that start with [prefix]. Closing either closes both. */
     public fun namespace(prefix: String): Client = Client(client.namespace(prefix))
 
@@ -246,4 +236,16 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     override fun close(): Unit = client.close()
 
     override fun toString(): String = client.toString()
+
+    // From here on, bindings/generate writes the code.
+
+    /** Revokes a lease and deletes the keys that are attached to it. */
+    public fun revoke(lease: Long): CompletableFuture<Header> = future { client.revoke(LeaseId(lease)) }
+
+    /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
+    @JvmOverloads
+    public fun locks(prefix: String = ""): CompletableFuture<List<LockQueue>> = future { client.locks(prefix) }
+
+    /** Reads the members' client URLs from the cluster and uses them as endpoints from now on. */
+    public fun syncEndpoints(): CompletableFuture<List<String>> = future { client.syncEndpoints() }
 }

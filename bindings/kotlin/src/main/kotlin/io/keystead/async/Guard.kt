@@ -30,9 +30,6 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
     /** Throws [io.keystead.LockLostException] if the lock is no longer held, judged by the local clock. */
     public fun check(): Unit = guard.check()
 
-    /** Waits until the lock is lost or released, and returns why. */
-    public fun lost(): CompletableFuture<Loss> = future { guard.lost() }
-
     /** Writes a key if the lock is still held, atomically. Otherwise fails with [io.keystead.LockLostException]. */
     public fun put(key: String, value: String): CompletableFuture<PutResult> = put(Put(key, value))
 
@@ -51,4 +48,9 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
 
     /** Releases the lock in the background. */
     override fun close(): Unit = guard.close()
+
+    // From here on, bindings/generate writes the code.
+
+    /** Waits until the lock is lost or released, and returns why. */
+    public fun lost(): CompletableFuture<Loss> = future { guard.lost() }
 }

@@ -23,6 +23,8 @@ public class Lease internal constructor(private val lease: io.keystead.Lease) {
         TimeToLive(left.remaining?.toJavaDuration(), left.granted.toJavaDuration(), left.keys)
     }
 
+    // From here on, bindings/generate writes the code.
+
     /** Revokes the lease and deletes the keys that are attached to it. */
     public fun revoke(): CompletableFuture<Void?> = done { lease.revoke() }
 }

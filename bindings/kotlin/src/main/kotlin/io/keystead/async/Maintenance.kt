@@ -11,15 +11,17 @@ import java.util.concurrent.CompletableFuture
 
 /** Maintenance of the member that the client is connected to. [Client.at] chooses one. */
 public class Maintenance internal constructor(private val maintenance: io.keystead.Maintenance) {
+    /** Computes the hash of the stored keys up to a revision; 0 is the newest. */
+    @JvmOverloads
+    public fun hash(revision: Long = 0): CompletableFuture<Hash> = future { maintenance.hash(Revision(revision)) }
+
+    // From here on, bindings/generate writes the code.
+
     /** Reads the member's status. */
     public fun status(): CompletableFuture<Status> = future { maintenance.status() }
 
     /** Returns unused disk space to the file system. */
     public fun defragment(): CompletableFuture<Header> = future { maintenance.defragment() }
-
-    /** Computes the hash of the stored keys up to a revision; 0 is the newest. */
-    @JvmOverloads
-    public fun hash(revision: Long = 0): CompletableFuture<Hash> = future { maintenance.hash(Revision(revision)) }
 
     /** Lists the active alarms. */
     public fun alarms(): CompletableFuture<List<Alarm>> = future { maintenance.alarms() }

@@ -35,12 +35,14 @@ public class JobRun internal constructor(private val run: io.keystead.JobRun) : 
     /** The output to record. Its last 4 KiB are kept. */
     public var output: String by run::output
 
+    /** Ends the run. If it was not finished, it counts as died. */
+    override fun close(): Unit = run.close()
+
+    // From here on, bindings/generate writes the code.
+
     /** Records that the run has ended, with its [output] and an exit code, 0 for success. */
     @JvmOverloads
     public fun finish(exitCode: Int = 0): CompletableFuture<Void?> = done { run.finish(exitCode) }
-
-    /** Ends the run. If it was not finished, it counts as died. */
-    override fun close(): Unit = run.close()
 }
 
 /**

@@ -36,9 +36,11 @@ public class Resolver internal constructor(private val resolver: io.keystead.Res
     @JvmOverloads
     public fun pick(random: Boolean = false): Endpoint? = resolver.pick(random)
 
-    /** Waits until the resolver knows every registration that finished before this call. */
-    public fun sync(): CompletableFuture<Void?> = done { resolver.sync() }
-
     /** Ends the resolver. */
     override fun close(): Unit = resolver.close()
+
+    // From here on, bindings/generate writes the code.
+
+    /** Waits until the resolver knows every registration that finished before this call. */
+    public fun sync(): CompletableFuture<Void?> = done { resolver.sync() }
 }

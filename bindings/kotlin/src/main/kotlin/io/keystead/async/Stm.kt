@@ -13,9 +13,6 @@ public class Stm internal constructor(private val stm: io.keystead.Stm) {
     /** Reads a key's value, including this run's own writes. The result is null if the key does not exist. */
     public fun get(key: String): CompletableFuture<Bytes?> = get(Bytes(key))
 
-    /** Reads the keys and values of a range, including this run's own writes. */
-    public fun range(keys: Keys): CompletableFuture<Map<Bytes, Bytes>> = future { stm.range(keys) }
-
     /** Writes a key when the function has ended. */
     public fun put(key: String, value: String): Unit = stm.put(key, value)
 
@@ -27,4 +24,9 @@ public class Stm internal constructor(private val stm: io.keystead.Stm) {
 
     /** Deletes a key when the function has ended. */
     public fun delete(key: String): Unit = stm.delete(key)
+
+    // From here on, bindings/generate writes the code.
+
+    /** Reads the keys and values of a range, including this run's own writes. */
+    public fun range(keys: Keys): CompletableFuture<Map<Bytes, Bytes>> = future { stm.range(keys) }
 }
