@@ -155,6 +155,17 @@
         <version>3.3.1</version>
         <executions><execution><id>sources</id><goals><goal>jar-no-fork</goal></goals></execution></executions>
       </plugin>
+      <!-- For docs/build-reference. -->
+      <plugin>
+        <groupId>org.jetbrains.dokka</groupId>
+        <artifactId>dokka-maven-plugin</artifactId>
+        <version>2.1.0</version>
+        <configuration>
+          <sourceDirectories><dir>${project.basedir}/src/main/kotlin</dir></sourceDirectories>
+          <!-- Otherwise it asks the web for the pages of the JDK and of Kotlin's library. -->
+          <offlineMode>true</offlineMode>
+        </configuration>
+      </plugin>
     </plugins>
   </build>
 </project>
