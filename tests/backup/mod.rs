@@ -15,14 +15,13 @@ use keystead_proto::etcdserverpb::{
     AuthUserListRequest, AuthenticateRequest, HashKvRequest, LeaseLeasesRequest,
     LeaseTimeToLiveRequest, RangeRequest,
 };
-use keystead_tests::{Server, Session, Unary, keystead};
+use keystead_tests::{Server, Session, Unary, keystead, output_of};
 
 use crate::conformance::requests::everything;
 
 /// Runs `keystead` with these arguments.
 fn run(words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Output {
-    let output = Command::new(keystead()).args(words).output();
-    output.expect("the binary runs")
+    output_of(Command::new(keystead()).args(words))
 }
 
 /// Saves a snapshot of a running server.
@@ -52,7 +51,7 @@ fn restore(program: &Path, server: &Server, file: &Path, more: &[&str]) -> Outpu
     for flag in flags {
         command.args([flag, server.flag(flag)]);
     }
-    command.output().expect("the program runs")
+    output_of(&mut command)
 }
 
 /// Restores a server that was not started yet, and starts it.

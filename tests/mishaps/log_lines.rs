@@ -1,13 +1,16 @@
 //! What members log when things go wrong, and when nothing does. Start scripts and alerts read these lines.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 use http::Request;
 use keystead_proto::etcdserverpb::MemberAddRequest;
 use keystead_tests::{Cluster, Kind, Link, Server, Unary, eventually, http};
 use tokio::time::sleep;
 
-use super::{TIMING, get, logs, on_each, put, within};
+use super::{TIMING, get, logs, on_each, within};
+use crate::conformance::requests;
 
 const CONNECTED: &str = r#""purpose":"calls"}"#;
 const DIAL_TIMED_OUT: &str = r#""purpose":"calls","error":"timed out""#;
@@ -40,17 +43,24 @@ async fn a_member_logs_whether_it_belongs_to_the_cluster_of_its_peers() {
 async fn a_clean_stop_under_load_logs_no_error() {
     let cluster = Cluster::start(Kind::Keystead, 3, &TIMING).await;
     let mut cluster = cluster.expect("only etcd may be missing");
+    let written = Arc::new(AtomicU64::new(0));
     let writers = Vec::from_iter((0..12).map(|writer| {
-        let channel = cluster.channel(writer % 3);
+        let (channel, written) = (cluster.channel(writer % 3), written.clone());
         tokio::spawn(async move {
             loop {
-                if put(channel.clone(), "k", "v").await.is_err() {
-                    sleep(Duration::from_millis(20)).await;
+                match requests::put("k", "v").send(channel.clone()).await {
+                    Ok(_) => drop(written.fetch_add(1, Relaxed)),
+                    Err(_) => sleep(Duration::from_millis(20)).await,
                 }
             }
         })
     }));
     for member in 0..3 {
+        let enough = written.load(Relaxed) + 20;
+        eventually("writes", async || {
+            (written.load(Relaxed) >= enough).then_some(())
+        })
+        .await;
         cluster.member(member).terminate();
         cluster.member(member).restart().await;
     }
@@ -129,20 +139,23 @@ async fn only_a_slow_leader_reports_late_heartbeats() {
 
 #[tokio::test]
 async fn repeated_warnings_are_left_out_and_counted() {
+    let began = Instant::now();
     let flags = ["--warning-unary-request-duration=1ns"];
     let server = Server::start(Kind::Keystead, &flags, &[]).await;
     let server = server.expect("only etcd may be missing");
     let channel = server.channel();
-    let mut calls = 0;
     eventually("a count of the lines that were left out", async || {
         for _ in 0..10 {
             get(channel.clone(), "k", true).await.expect("a read");
         }
-        calls += 10;
         let counted = r#""msg":"left out repeated lines","repeated":"request stats""#;
         server.log().contains(counted).then_some(())
     })
     .await;
     let lines = count(&server, r#""msg":"request stats""#);
-    assert!((100..calls).contains(&lines), "{lines} of {calls}");
+    let periods = 2 + began.elapsed().as_secs() as usize / 10;
+    assert!(
+        (100..=100 * periods).contains(&lines),
+        "{lines} lines in {periods} periods"
+    );
 }

@@ -36,7 +36,7 @@ fn command<A: AsRef<OsStr>>(server: &Server, arguments: impl IntoIterator<Item =
 
 /// Runs a command, which is split at spaces. Returns its exit code, its output and its error output.
 async fn run(server: &Server, line: &str) -> (i32, String, String) {
-    told(command(server, line.split(' ')).output().await)
+    finish(&mut command(server, line.split(' '))).await
 }
 
 /// Runs any program, with a time limit that allows for a busy machine. Returns what [`run`] returns.

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use keystead_tests::{Server, keystead};
+use keystead_tests::{Server, keystead, output_of};
 
 #[tokio::test]
 async fn the_directories_of_earlier_releases_open_whole_below_member() {
@@ -55,7 +55,7 @@ async fn the_directories_of_earlier_releases_open_whole_below_member() {
 }
 
 fn output(command: &mut Command) -> String {
-    let output = command.output().expect("the program runs");
+    let output = output_of(command);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("text")
 }
