@@ -24,7 +24,7 @@ use crate::commands::hashkv::Hashkv;
 use crate::commands::lease::Lease;
 use crate::commands::lock::Lock;
 use crate::commands::make_mirror::MakeMirror;
-use crate::commands::member::Member;
+use crate::commands::member::MemberCommand;
 use crate::commands::move_leader::MoveLeader;
 use crate::commands::once::Once;
 use crate::commands::put::Put;
@@ -69,7 +69,7 @@ enum Command {
     Once(Once),
     Elect(Elect),
     #[command(subcommand)]
-    Member(Member),
+    Member(MemberCommand),
     Endpoint(Endpoint),
     MoveLeader(MoveLeader),
     #[command(subcommand)]
@@ -237,7 +237,10 @@ mod tests {
             "--command-timeout=1m",
         ])
         .expect("etcdctl accepts this line");
-        assert!(matches!(line.command, Command::Member(Member::List { .. })));
+        assert!(matches!(
+            line.command,
+            Command::Member(MemberCommand::List { .. })
+        ));
         assert_eq!(line.globals.endpoints, ["a:1", "b:2"]);
         assert_eq!(
             line.globals

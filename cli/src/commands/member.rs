@@ -10,7 +10,7 @@ use crate::output::answer::Answer;
 /// Lists and changes the members of the cluster. Member ids are hexadecimal
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead member list -w table")]
-pub enum Member {
+pub enum MemberCommand {
     /// Adds a member to the cluster. Start the new member afterwards
     #[command(
         after_help = "Example: keystead member add m4 --learner --peer-urls http://10.0.0.4:2380"
@@ -71,32 +71,32 @@ pub enum Member {
     },
 }
 
-impl Member {
+impl MemberCommand {
     pub async fn run(self, context: Context) -> Result<()> {
         let client = &context.client;
         let (id, done, members) = match self {
-            Member::Add {
+            MemberCommand::Add {
                 args,
                 peer_urls,
                 learner,
             } => return add(&context, &args, &peer_urls, learner).await,
-            Member::List { consistency } => {
+            MemberCommand::List { consistency } => {
                 let members = match serializable(&consistency)? {
                     true => client.members_of_one().await?,
                     false => client.members().await?,
                 };
                 return context.print(&Answer::Members(&members));
             }
-            Member::Remove { args } => {
+            MemberCommand::Remove { args } => {
                 let id = only(&args)?;
                 (id, "removed from", client.remove_member(id).await?)
             }
-            Member::Update { args, peer_urls } => {
+            MemberCommand::Update { args, peer_urls } => {
                 let id = only(&args)?;
                 let peer_urls = urls(&peer_urls)?;
                 (id, "updated in", client.update_member(id, peer_urls).await?)
             }
-            Member::Promote { args } => {
+            MemberCommand::Promote { args } => {
                 let id = only(&args)?;
                 (id, "promoted in", client.promote_member(id).await?)
             }
