@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use keystead_tests::{Server, Session, keystead, oracle};
+use keystead_tests::{Kind, Server, Session, keystead, oracle};
 
 use super::{restore, save};
 use crate::conformance::requests::{get, put};
@@ -92,4 +92,33 @@ async fn files_of_etcdutl_that_are_copied_beside_the_members_are_refused() {
     assert!(log.contains("holds two sets of data"), "{log}");
     fs::remove_dir_all(snap).expect("removed");
     assert_eq!(value_after_start(&mut s).await.expect("the key"), "later");
+}
+
+#[tokio::test]
+async fn a_restored_directory_on_which_etcd_has_run_is_refused() {
+    let Some(etcdutl) = oracle("etcdutl") else {
+        return;
+    };
+    let (mut s, file) = with_snapshot().await;
+    // With a log elsewhere, the one that etcdutl wrote stays as it is. The write stays in that other log.
+    let log = s.server().directory().join("wal").display().to_string();
+    let flags = ["--wal-dir", &log, "--backend-batch-interval=1h"];
+    let mut etcd = Server::prepare(Kind::Etcd, &flags, &[]).expect("it is installed");
+    let restored = restore(&etcdutl, &etcd, &file, &[]);
+    assert!(restored.status.success(), "{restored:?}");
+    etcd.restart().await;
+    s.server().set_flag("--data-dir", etcd.flag("--data-dir"));
+    s.server().set_flag("--wal-dir", &log);
+    let mut etcd = Session::new(etcd);
+    etcd.call(put("k", "in etcd")).await.expect("a put");
+    etcd.server().kill();
+
+    let ended = s.server().try_restart().await;
+    ended.expect_err("the start is refused");
+    let said = s.server().log();
+    assert!(said.contains("holds the data of an etcd member"), "{said}");
+    assert_eq!(
+        value_after_start(&mut etcd).await.expect("the key"),
+        "in etcd"
+    );
 }

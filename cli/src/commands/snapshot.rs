@@ -1,6 +1,7 @@
 //! `snapshot`: saves a member's data to a file, and restores members from one. `status` and `restore` work on files without
 //! any server, as in etcdutl.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -60,10 +61,10 @@ pub struct Restore {
     name: String,
     /// The new data directory [default: NAME.keystead, or NAME.etcd if the program has the name of a tool of etcd]
     #[arg(long, value_name = "DIRECTORY")]
-    data_dir: Option<PathBuf>,
+    data_dir: Option<OsString>,
     /// The directory in which the member will keep its log. It must be missing or empty
     #[arg(long, value_name = "DIRECTORY")]
-    wal_dir: Option<PathBuf>,
+    wal_dir: Option<OsString>,
     /// All members of the new cluster: NAME=URL, separated by commas [default: this member]
     #[arg(long, value_name = "MEMBERS")]
     initial_cluster: Option<String>,
@@ -212,13 +213,14 @@ impl Restore {
     fn member(self, suffix: &str) -> Result<Config> {
         let urls = url::list(&self.initial_advertise_peer_urls);
         let urls = urls.map_err(|message| CommandError::new(Exit::Error, message))?;
-        let data_dir = self
-            .data_dir
-            .unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
+        // As in etcdutl, an empty value counts as none.
+        let given = |dir: Option<OsString>| dir.filter(|dir| !dir.is_empty()).map(PathBuf::from);
+        let data_dir =
+            given(self.data_dir).unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
         Ok(Config {
             name: self.name,
             data_dir,
-            wal_dir: self.wal_dir,
+            wal_dir: given(self.wal_dir),
             initial_cluster: self.initial_cluster,
             cluster_token: self.initial_cluster_token,
             advertise_peer_urls: urls.iter().map(ToString::to_string).collect(),

@@ -26,6 +26,13 @@ pub(crate) fn adopt(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Identity,
     };
     let source = Source::open(data_dir, &Progress::default());
     let source = source.map_err(|problem| problem.of(data_dir))?;
+    // etcd may have run with its log elsewhere. etcdutl leaves the database at the entry that adds the last member.
+    let facts = source.buckets.facts();
+    if facts.map_err(|problem| problem.of(data_dir))?.applied.0
+        > founding.initial_members.len() as u64
+    {
+        return Err(used(data_dir).into());
+    }
     let dir = RestoredDir::convert(data_dir, identity)?;
     tracing::info!(dir = %data_dir.display(), "converting the data that etcdutl has restored");
     let restored = build(&source, &what, founding, &dir.store())?;
@@ -38,15 +45,21 @@ pub(crate) fn adopt(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Identity,
     Ok(identity)
 }
 
+/// Reads the log that etcd would read: the one in `wal_dir`, if there is one.
 fn founding(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Bootstrap, DataDirError> {
+    let fail = DataDirError::io(data_dir, "read etcd's log");
     for log in [wal_dir, Some(&data_dir.join(LOG))].into_iter().flatten() {
-        let found =
-            etcd_log::founding(log).map_err(DataDirError::io(data_dir, "read etcd's log"))?;
-        if let Some(founding) = found {
-            return Ok(founding);
+        if etcd_log::is_in(log).map_err(&fail)? {
+            return etcd_log::founding(log)
+                .map_err(&fail)?
+                .ok_or_else(|| used(data_dir));
         }
     }
-    Err(DataDirError::Etcd {
+    Err(used(data_dir))
+}
+
+fn used(data_dir: &Path) -> DataDirError {
+    DataDirError::Etcd {
         dir: data_dir.to_owned(),
-    })
+    }
 }

@@ -79,15 +79,20 @@ struct AddedMember {
     peer_urls: Vec<String>,
 }
 
+/// Whether a directory exists and has a log of etcd.
+///
+/// # Errors
+/// An I/O error.
+pub fn is_in(log: &Path) -> io::Result<bool> {
+    Ok(log.is_dir() && !files_with(log, 0)?.is_empty())
+}
+
 /// The cluster of a log that is as etcdutl's restore leaves it: entries of term 1 that add the members, and a snapshot after the
-/// last of them. `None` for any other log, and for a directory without one.
+/// last of them. `None` for any other log.
 ///
 /// # Errors
 /// An I/O error.
 pub fn founding(log: &Path) -> io::Result<Option<Bootstrap>> {
-    if !log.is_dir() {
-        return Ok(None);
-    }
     let [only] = &files_with(log, 0)?[..] else {
         return Ok(None);
     };

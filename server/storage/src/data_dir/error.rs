@@ -45,6 +45,22 @@ pub enum DataDirError {
         /// The files of the other.
         second: &'static str,
     },
+    /// A restored member would apply the log of the member that it replaces.
+    #[error(
+        "data directory {dir} was just restored, and {log} holds a log from before: move that log away, or choose another --wal-dir"
+    )]
+    OldLog {
+        /// The directory.
+        dir: PathBuf,
+        /// The directory of the log.
+        log: PathBuf,
+    },
+    /// The files of an earlier release cannot be moved by renaming them.
+    #[error(
+        "the files of data directory {0} must move to its folder member, which is on another file system: remove that \
+         folder, or move FORMAT, store and wal there yourself"
+    )]
+    OtherFileSystem(PathBuf),
     /// A start was interrupted while it moved the files of an earlier release.
     #[error(
         "the files of data directory {0} are being moved to member/: start the member to complete that"

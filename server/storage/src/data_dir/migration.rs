@@ -15,7 +15,7 @@ use std::path::Path;
 use super::error::DataDirError;
 use super::files::{self, exists, sync};
 use super::layout::Layout;
-use super::names::{BALLAST, FORMAT, INSTALLING, LOCK, MEMBER, MIGRATING, STORE, WAL};
+use super::names::{BALLAST, DRAFT, FORMAT, INSTALLING, LOCK, MEMBER, MIGRATING, STORE, WAL};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
@@ -42,12 +42,23 @@ pub(super) fn run(dir: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError
     let fail = DataDirError::io(dir, "move the files to member/");
     // Another process may have migrated the directory before it released the lock.
     if let Layout::Flat(_) | Layout::Migrating(_) = Layout::of(dir)? {
+        if is_elsewhere(dir) {
+            return Err(DataDirError::OtherFileSystem(dir.to_owned()));
+        }
         for step in STEPS {
             step.take(dir, wal_dir).map_err(&fail)?;
         }
         tracing::info!(dir = %dir.display(), "moved the member's files to the folder member");
     }
     files::remove(&dir.join(LOCK)).map_err(fail)
+}
+
+/// Whether `member/` exists, and a file cannot be renamed into it. Two mounts of one device count too, so it tries.
+fn is_elsewhere(dir: &Path) -> bool {
+    let (from, to) = (dir.join(DRAFT), dir.join(MEMBER).join(DRAFT));
+    let moved = fs::write(&from, "").and_then(|()| fs::rename(&from, &to));
+    fs::remove_file(if moved.is_ok() { to } else { from }).ok();
+    moved.is_err_and(|error| error.kind() == ErrorKind::CrossesDevices)
 }
 
 impl Step {

@@ -8,6 +8,7 @@
 //!   BALLAST         reserved disk space; see `ballast`
 //!   INSTALLING      marker for the installation of a snapshot; see `install_marker`
 //!   RESTORING/      the store while it is restored; see `restored`
+//!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
@@ -70,7 +71,7 @@ impl DataDir {
     pub fn prepare(path: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
         match Layout::of(path)? {
             Layout::Empty => Ok(()),
-            Layout::Current(_) => restored::complete_conversion(path, wal_dir),
+            Layout::Current(_) => restored::before_first_start(path, wal_dir),
             Layout::Flat(_) | Layout::Migrating(_) => migration::run(path, wal_dir),
         }
     }

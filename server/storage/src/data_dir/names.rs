@@ -7,6 +7,7 @@ pub(super) const DRAFT: &str = "FORMAT.draft";
 pub(super) const BALLAST: &str = "BALLAST";
 pub(super) const INSTALLING: &str = "INSTALLING";
 pub(super) const RESTORING: &str = "RESTORING";
+pub(super) const RESTORED: &str = "RESTORED";
 pub(super) const CONVERTING: &str = "CONVERTING";
 pub(super) const MIGRATING: &str = "MIGRATING";
 pub(super) const WAL: &str = "wal";

@@ -3,6 +3,7 @@
 //! ```text
 //! begin    LOCK, RESTORING/          the caller builds the store in RESTORING
 //! finish   INSTALLING, FORMAT        the first start then begins the log after the store's position
+//!          RESTORED                  and refuses a log from before the restore
 //!          RESTORING/ -> store/      one rename completes the directory
 //! ```
 //! Before the rename no member starts on the directory, and a new restore may replace what is there.
@@ -19,7 +20,9 @@ use super::files::{self, exists, make, remove, sync};
 use super::identity::Identity;
 use super::install_marker::InstallMarker;
 use super::layout::Layout;
-use super::names::{CONVERTING, DRAFT, FORMAT, INSTALLING, LOCK, MEMBER, RESTORING, STORE};
+use super::names::{
+    CONVERTING, DRAFT, FORMAT, INSTALLING, LOCK, MEMBER, RESTORED, RESTORING, STORE, WAL,
+};
 use super::{etcd_files, format_file};
 
 /// A data directory that is being restored. It is locked until this value is dropped, which removes an incomplete restore.
@@ -112,6 +115,7 @@ impl RestoredDir {
         let fail = DataDirError::io(&path, "complete the restore");
         let complete = || {
             InstallMarker::of(&path).announce(position)?;
+            File::create(member.join(RESTORED))?;
             format_file::write(&member, self.identity)?;
             fs::rename(self.store(), member.join(STORE))?;
             sync(&member)
@@ -130,7 +134,7 @@ impl RestoredDir {
 
     /// Removes what a restore has written. `RESTORING` goes last, because it keeps members from starting on the rest.
     fn discard(&self) -> io::Result<()> {
-        let names = [FORMAT, DRAFT, INSTALLING, STORE, RESTORING];
+        let names = [FORMAT, DRAFT, INSTALLING, RESTORED, STORE, RESTORING];
         names
             .iter()
             .try_for_each(|name| remove(&self.member().join(name)))
@@ -154,18 +158,29 @@ impl Drop for RestoredDir {
     }
 }
 
-/// Removes the rest of etcd's files after a conversion. Does nothing in other directories.
-pub(super) fn complete_conversion(path: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
+/// Prepares the first start after a restore. Does nothing in other directories.
+///
+/// All restored stores begin at the same position, so the log of an earlier restore would fit, and be applied.
+pub(super) fn before_first_start(path: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
     let member = path.join(MEMBER);
-    let complete = || {
-        if exists(&member.join(CONVERTING))? {
-            etcd_files::remove_all(&member, wal_dir)?;
-            remove(&member.join(CONVERTING))?;
-            sync(&member)?;
+    let fail = DataDirError::io(path, "complete the restore");
+    let settle = |marker| remove(&member.join(marker)).and_then(|()| sync(&member));
+    if exists(&member.join(CONVERTING)).map_err(&fail)? {
+        etcd_files::remove_all(&member, wal_dir).map_err(&fail)?;
+        settle(CONVERTING).map_err(&fail)?;
+    }
+    if exists(&member.join(RESTORED)).map_err(&fail)? {
+        let log = wal_dir.map_or_else(|| member.join(WAL), Path::to_owned);
+        let names = files::list(&log).map_err(&fail)?;
+        if names.iter().any(|name| name.ends_with(".wal")) {
+            return Err(DataDirError::OldLog {
+                dir: path.to_owned(),
+                log,
+            });
         }
-        Ok(())
-    };
-    complete().map_err(DataDirError::io(path, "remove etcd's files"))
+        settle(RESTORED).map_err(&fail)?;
+    }
+    Ok(())
 }
 
 /// Refuses a directory with anything that an interrupted restore does not leave.
@@ -187,7 +202,7 @@ fn refuse_data(path: &Path) -> Result<(), DataDirError> {
     for name in names {
         match name.as_str() {
             LOCK | RESTORING | "lost+found" => {}
-            FORMAT | DRAFT | INSTALLING if interrupted => {}
+            FORMAT | DRAFT | INSTALLING | RESTORED if interrupted => {}
             _ => return not_empty(format!("{MEMBER}/{name}")),
         }
     }

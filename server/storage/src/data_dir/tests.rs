@@ -235,6 +235,20 @@ fn a_restore_replaces_one_that_was_killed() {
 }
 
 #[test]
+fn a_restored_member_refuses_the_log_of_its_predecessor() {
+    let tmp = directory(&format!("old/{SEGMENT}"));
+    let (data, old) = (tmp.path().join("data"), tmp.path().join("old"));
+    RestoredDir::begin(&data, ME).unwrap().finish(2).unwrap();
+    let refused = start(&data, Some(&old)).unwrap_err();
+    assert!(matches!(refused, DataDirError::OldLog { .. }), "{refused}");
+    fs::remove_file(old.join(SEGMENT)).unwrap();
+    start(&data, Some(&old)).unwrap();
+    // From the first start on, the log there is the member's own.
+    fs::write(old.join(SEGMENT), "").unwrap();
+    start(&data, Some(&old)).unwrap();
+}
+
+#[test]
 fn a_failed_restore_leaves_the_directory_as_it_was() {
     let tmp = directory("");
     drop(RestoredDir::begin(&tmp.path().join("m1.keystead"), ME).unwrap());
