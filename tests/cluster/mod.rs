@@ -1,6 +1,7 @@
 //! Clusters as operators use them: started with flags, controlled with etcdctl, changed while they run, and without
 //! their leader.
 
+mod catch_up;
 mod distance;
 mod learner;
 mod strict_check;

@@ -36,6 +36,10 @@ impl flusher::Host for FlusherHost {
         log_storage::synced(&self.wal)
     }
 
+    fn sends_snapshot(&self) -> bool {
+        self.member_state.transfers.any()
+    }
+
     fn set_unflushed_bytes(&self, bytes: u64) {
         self.member_state.set_unflushed_bytes(bytes);
     }

@@ -5,6 +5,7 @@
 
 mod peer_urls;
 mod suspend;
+mod transfers;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,6 +19,7 @@ use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
 use peer_urls::PeerUrls;
 use suspend::SuspendDetector;
+use transfers::Transfers;
 
 /// The state that all threads share; see the module's documentation.
 pub(crate) struct MemberState {
@@ -33,6 +35,7 @@ pub(crate) struct MemberState {
     learner: AtomicBool,
     unflushed_bytes: AtomicU64,
     pub(crate) suspends: SuspendDetector,
+    pub(crate) transfers: Transfers,
     begun: Instant,
     /// When this member last heard from the leader that it follows, in milliseconds after `begun`. Zero means never.
     heard_leader: AtomicU64,
@@ -56,6 +59,7 @@ impl MemberState {
             learner: AtomicBool::new(false),
             unflushed_bytes: AtomicU64::new(0),
             suspends: SuspendDetector::new(),
+            transfers: Transfers::default(),
             begun: Instant::now(),
             heard_leader: AtomicU64::new(0),
             addresses: PeerUrls::default(),

@@ -64,6 +64,8 @@ pub(super) async fn send(
     vote: Vote,
     snapshot: Snapshot,
 ) -> Result<Vote, SendError> {
+    // openraft has named the snapshot already, and continues from there. So the log must last through a slow dial too.
+    let _transfer = shared.member_state.transfers.begin();
     let mut connection = connect(&shared, target, Purpose::Snapshot.wire()).await?;
     let metrics = shared.member_state.metrics.peer(target);
     connection.frames.count(metrics.clone());

@@ -52,6 +52,10 @@ impl flusher::Host for Host {
         self.synced
     }
 
+    fn sends_snapshot(&self) -> bool {
+        self.member_state.transfers.any()
+    }
+
     fn set_unflushed_bytes(&self, bytes: u64) {
         self.member_state.set_unflushed_bytes(bytes);
     }

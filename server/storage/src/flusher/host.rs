@@ -10,6 +10,9 @@ pub trait Host: Send + Sync {
     /// How much of the log is on disk.
     fn synced(&self) -> Position;
 
+    /// Whether the store is being sent to another member.
+    fn sends_snapshot(&self) -> bool;
+
     /// Reports how many bytes still wait for a flush.
     fn set_unflushed_bytes(&self, bytes: u64);
 

@@ -319,6 +319,10 @@ impl Task {
         let log_bytes = self.wal.counters().bytes;
         let purgeable = if self.space.is_scarce() {
             self.retention.all(self.flushed, log_bytes)
+        } else if self.host.sends_snapshot() {
+            let store_bytes = self.store.sizes().in_use_bytes;
+            self.retention
+                .during_transfer(self.flushed, log_bytes, store_bytes)
         } else {
             self.retention.purgeable(self.flushed, log_bytes)
         };

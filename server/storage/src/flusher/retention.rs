@@ -21,6 +21,8 @@ impl Retention {
     /// The smallest number of entries worth a purge, because a purge costs a log record and several messages inside
     /// openraft.
     const STEP: Position = 256;
+    /// The writes that a transfer of even a small store may have to outlast: several seconds at a high rate.
+    const TRANSFER_BYTES: u64 = 64 << 20;
 
     /// Entries before `purgeable` may be purged at once. Otherwise a member that restarts often would never purge.
     pub(super) fn new(keep_bytes: u64, step_bytes: u64, purgeable: Position) -> Self {
@@ -35,9 +37,25 @@ impl Retention {
 
     /// Returns the position up to which to purge. It advances only in steps that are worth a purge.
     pub(super) fn purgeable(&mut self, flushed: Position, log_bytes: u64) -> Position {
+        self.beyond(self.keep_bytes, flushed, log_bytes)
+    }
+
+    /// Like `purgeable`, while the store is sent as a snapshot. Its receiver needs the entries that are written meanwhile, or
+    /// it gets one snapshot after another. The store's size is the bound: a longer log costs more than the next snapshot.
+    pub(super) fn during_transfer(
+        &mut self,
+        flushed: Position,
+        log_bytes: u64,
+        store_bytes: u64,
+    ) -> Position {
+        let keep_bytes = self.keep_bytes + Self::TRANSFER_BYTES + store_bytes;
+        self.beyond(keep_bytes, flushed, log_bytes)
+    }
+
+    fn beyond(&mut self, keep_bytes: u64, flushed: Position, log_bytes: u64) -> Position {
         self.marks.push_back((flushed, log_bytes));
         while let Some(&(position, at)) = self.marks.front()
-            && log_bytes - at >= self.keep_bytes
+            && log_bytes - at >= keep_bytes
         {
             self.purgeable = (position, at);
             self.marks.pop_front();
@@ -86,6 +104,16 @@ mod tests {
                 "at {flushed}"
             );
         }
+    }
+
+    #[test]
+    fn a_transfer_retains_the_log_until_it_outgrows_the_store() {
+        let mut retention = Retention::new(100, 1, 0);
+        let bound = 100 + Retention::TRANSFER_BYTES + 5000;
+        assert_eq!(retention.during_transfer(5, 10, 5000), 0);
+        assert_eq!(retention.during_transfer(6, bound + 9, 5000), 0);
+        assert_eq!(retention.during_transfer(7, bound + 10, 5000), 5);
+        assert_eq!(retention.purgeable(8, bound + 110), 7);
     }
 
     #[test]
