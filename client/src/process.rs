@@ -59,12 +59,12 @@ impl Process {
     }
 }
 
-fn unix_secs<S: Serializer>(time: &SystemTime, to: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn unix_secs<S: Serializer>(time: &SystemTime, to: S) -> Result<S::Ok, S::Error> {
     let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     to.serialize_u64(since_epoch.as_secs())
 }
 
-fn from_unix_secs<'de, D: Deserializer<'de>>(from: D) -> Result<SystemTime, D::Error> {
+pub(crate) fn from_unix_secs<'de, D: Deserializer<'de>>(from: D) -> Result<SystemTime, D::Error> {
     let secs = u64::deserialize(from)?;
     if secs > MAX_UNIX_SECS {
         return Err(D::Error::custom("the time is after the year 9999"));

@@ -1,7 +1,21 @@
 //! A service registry. It uses the keys and values of Go's `naming/endpoints`, so Go's gRPC resolver finds services
-//! registered here, and the other way around. `endpoint` defines the stored form, `registration` keeps a key
-//! registered, and `resolver` reads the endpoints of a service.
+//! registered here, and the other way around.
+//!
+//! ```text
+//!   check ──verdicts──► task ──► claim ──► the store ──► cache ──► resolver ──► chooser
+//!   registration ◄──state──┘                   └──► services
+//! ```
+//!
+//! `entry` defines the stored form of an `endpoint`. Each `registration` has a `task`, which decides what the registry
+//! should hold, and a `claim` for each session, which writes and follows the keys.
 
+pub(crate) mod check;
+pub(crate) mod chooser;
+mod claim;
 pub(crate) mod endpoint;
+pub(crate) mod entry;
 pub(crate) mod registration;
 pub(crate) mod resolver;
+pub(crate) mod services;
+pub(crate) mod state;
+mod task;

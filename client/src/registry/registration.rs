@@ -1,28 +1,26 @@
-//! Registers an endpoint as long as the process runs, and registers it again after its session was lost. Each
-//! registration has a task.
+//! The public side of a registration: the methods that register an endpoint, and the handle that they return.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tonic::Code;
 
-use super::endpoint::{self, Endpoint};
-use crate::backoff::ATTEMPTS;
+use super::check::{Check, Verdict};
+use super::claim::Subject;
+use super::endpoint::Endpoint;
+use super::entry::{self, CheckFailure};
+use super::state::RegistrationState;
+use super::task::RegistrationTask;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
-use crate::key_range::KeyRange;
-use crate::kv::delete::Delete;
-use crate::kv::put::Put;
-use crate::lock::queue_entry::{LATE_APPLY_LIMIT, is_transient};
 use crate::locks::Mutex;
 use crate::session::lease_validity::Loss;
-use crate::session::shared::{DEFAULT_TTL, SessionSource};
-use crate::session::task::{SessionHandle, session_lost};
-use crate::txn::compare::{Compare, Relation};
-use crate::txn::{Op, Txn};
+use crate::session::shared::DEFAULT_TTL;
+use crate::session::task::session_lost;
+
+const CLIENT_CLOSED: &str = "the client was closed";
 
 /// What to register, and the options.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,36 +45,22 @@ impl Register {
     }
 }
 
-/// Whether an endpoint is registered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum RegistrationState {
-    /// The endpoint has been registered since this revision.
-    Registered {
-        /// The revision.
-        revision: i64,
-        /// Why the endpoint had to be registered again; `None` after the first registration.
-        after: Option<Loss>,
-    },
-    /// The session was lost for this reason. The endpoint is not registered, or will disappear soon. It is being
-    /// registered again.
-    Lost(Loss),
-}
-
 /// A registered endpoint. If its session is lost, it is registered again as soon as possible. Dropping this value
 /// removes the endpoint in the background.
-///
-/// If another client deletes the key, it is not restored, because the deletion may be intended.
 pub struct Registration {
     key: Bytes,
     limit: Duration,
     states: watch::Receiver<RegistrationState>,
-    /// Tells the task to remove the endpoint; `None` after that.
-    withdrawal: Mutex<Option<oneshot::Sender<oneshot::Sender<Result<()>>>>>,
+    verdicts: watch::Receiver<Verdict>,
+    /// Dropping it tells the task to remove the endpoint.
+    keep: Mutex<Option<oneshot::Sender<()>>>,
+    /// The result of the removal, once it has one.
+    withdrawal: watch::Receiver<Option<Result<()>>>,
 }
 
 impl Client {
-    /// Registers an endpoint of a service. Resolvers find it once this method has returned.
+    /// Registers an endpoint of a service. Resolvers find it once this method has returned. Several registrations may
+    /// have the same address, which stays in the registry while any of them does.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -90,7 +74,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// See [`Client::grant`] and [`Client::put_with`]. After an error nothing remains registered.
+    /// `InvalidArgument`: the address is empty. See also [`Client::grant`] and [`Client::put_with`]. After an error
+    /// nothing remains registered.
     pub async fn register(
         &self,
         service: impl Into<Bytes>,
@@ -104,27 +89,75 @@ impl Client {
     /// # Errors
     /// See [`Client::register`].
     pub async fn register_with(&self, register: Register) -> Result<Registration> {
-        let key = endpoint::key(&register.service, &register.endpoint.address);
+        self.start_registration(register, None).await
+    }
+
+    /// Registers an endpoint for as long as `check` passes. While it fails, the registry has the reason instead.
+    ///
+    /// This method waits for the first run of the check, which alone decides whether the registration begins as
+    /// [`Registered`](RegistrationState::Registered) or as [`Failing`](RegistrationState::Failing). The thresholds
+    /// apply from then on.
+    ///
+    /// ```no_run
+    /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
+    /// # use keystead_client::{Check, Endpoint, Register};
+    /// # use std::time::Duration;
+    /// let database = Check::new(|| async {
+    ///     let connected = tokio::net::TcpStream::connect("localhost:5432").await;
+    ///     connected.map(drop).map_err(|error| format!("no database: {error}"))
+    /// });
+    /// let register = Register::new("services/api", Endpoint::new("10.0.0.1:80"));
+    /// let registration = client.register_checked(register, database).await?;
+    /// // Serve requests. Before stopping:
+    /// registration.drain(Duration::from_secs(2)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`Check::validate`] and [`Client::register`]. A check that fails is not an error.
+    pub async fn register_checked(&self, register: Register, check: Check) -> Result<Registration> {
+        check.validate()?;
+        self.start_registration(register, Some(check)).await
+    }
+
+    async fn start_registration(
+        &self,
+        register: Register,
+        check: Option<Check>,
+    ) -> Result<Registration> {
+        let subject = Subject::new(register.service, register.endpoint, self.process())?;
+        let key = entry::key(&subject.service, &subject.endpoint.address);
+        let (judge, verdicts) = watch::channel(match &check {
+            Some(check) => Verdict::of(check.run().await),
+            None => Verdict::Healthy,
+        });
         let (publisher, states) = watch::channel(RegistrationState::Lost(Loss::Revoked));
-        let (withdrawal, withdrawn) = oneshot::channel();
+        let (keep, dropped) = oneshot::channel();
+        let (withdrawn, withdrawal) = watch::channel(None);
         let (first, registered) = oneshot::channel();
-        let task = RegistrationTask {
-            client: self.clone(),
-            session_source: SessionSource::Shared(register.ttl),
-            put: Put::new(
-                key.clone(),
-                endpoint::encode(&register.endpoint, &self.process()),
-            ),
-            registered_key: None,
-            lost_sessions: Vec::new(),
-            states: publisher,
+        let task = RegistrationTask::new(
+            self.clone(),
+            subject,
+            register.ttl,
+            verdicts.clone(),
+            publisher,
+            first,
+        );
+        let checking = async move {
+            match check {
+                Some(check) => check.repeat(&judge).await,
+                None => std::future::pending().await,
+            }
         };
-        tokio::spawn(task.run(first, withdrawn));
+        tokio::spawn(task.run(checking, dropped, withdrawn));
         let registration = Registration {
             key,
             limit: self.call_options().deadline,
             states,
-            withdrawal: Mutex::new(Some(withdrawal)),
+            verdicts,
+            keep: Mutex::new(Some(keep)),
+            withdrawal,
         };
         let registered = registered.await;
         registered.unwrap_or_else(|_| Err(session_lost(Loss::Revoked)))?;
@@ -133,7 +166,8 @@ impl Client {
 }
 
 impl Registration {
-    /// The key of the registration.
+    /// The key of the address, `SERVICE/ADDRESS`. While another registration of the same address holds it, this one is
+    /// stored under that key with a suffix.
     pub fn key(&self) -> &Bytes {
         &self.key
     }
@@ -143,30 +177,46 @@ impl Registration {
         *self.states.borrow()
     }
 
+    /// Why the endpoint counts as failing, from its latest failed check; `None` while it counts as healthy. This
+    /// changes first, and the state follows when the cluster has stored the change.
+    pub fn failure(&self) -> Option<CheckFailure> {
+        match &*self.verdicts.borrow() {
+            Verdict::Healthy => None,
+            Verdict::Failing(failure) => Some(failure.clone()),
+        }
+    }
+
     /// Waits until the state differs from `seen`, and returns it.
     ///
     /// # Errors
-    /// `Closed`: the client was closed, or its sessions were ended, so the endpoint will not be registered again.
+    /// `Closed`: the state will not change again, because the endpoint was withdrawn, the client was closed, or its
+    /// sessions were ended.
     pub async fn changed(&self, seen: RegistrationState) -> Result<RegistrationState> {
         let mut states = self.states.clone();
         let changed = states.wait_for(|&state| state != seen).await;
-        changed.map(|state| *state).map_err(|_| closed())
+        changed
+            .map(|state| *state)
+            .map_err(|_| match *self.withdrawal.borrow() {
+                Some(_) => closed("the registration was withdrawn"),
+                None => closed(CLIENT_CLOSED),
+            })
     }
 
-    /// Removes the endpoint from the registry, unless another client has replaced it, and waits for the answer until
-    /// the deadline. After that the removal continues in the background.
+    /// Ends the registration and its check, and waits for the cluster's answer until the deadline. After that the
+    /// removal continues in the background. Other registrations of the same address remain.
     ///
     /// # Errors
     /// `DeadlineExceeded`: no answer yet. `PermissionDenied` and similar: the endpoint disappears when its session
-    /// ends. `Closed`: the client was closed, or the endpoint was already withdrawn.
+    /// ends. `Closed`: the client was closed, or an earlier call has withdrawn the endpoint.
     pub async fn withdraw(&self) -> Result<()> {
-        let (reply, withdrawn) = oneshot::channel();
-        let withdrawal = self.withdrawal.lock().take();
-        if withdrawal.is_none_or(|withdrawal| withdrawal.send(reply).is_err()) {
-            return Err(closed());
-        }
-        match timeout(self.limit, withdrawn).await {
-            Ok(done) => done.unwrap_or_else(|_| Err(closed())),
+        let is_first = self.keep.lock().take().is_some();
+        let mut withdrawal = self.withdrawal.clone();
+        match timeout(self.limit, withdrawal.wait_for(Option::is_some)).await {
+            Ok(result) => match result.ok().and_then(|result| result.clone()) {
+                Some(Ok(())) if !is_first => Err(closed("the endpoint was already withdrawn")),
+                Some(result) => result,
+                None => Err(closed(CLIENT_CLOSED)),
+            },
             Err(_) => Err(Error {
                 outcome: Outcome::Unknown,
                 ..Error::local(
@@ -177,170 +227,19 @@ impl Registration {
             }),
         }
     }
-}
 
-fn closed() -> Error {
-    Error::local(Kind::Closed, Code::Cancelled, "the client was closed")
-}
-
-/// The task of a registration.
-struct RegistrationTask {
-    client: Client,
-    session_source: SessionSource,
-    /// The key and its value. The lease is set for each session.
-    put: Put,
-    registered_key: Option<RegisteredKey>,
-    /// The sessions that were lost since the last successful write. The server may still have their leases, and one of them
-    /// the key. Dropping a session revokes its lease, so they are kept until the key has a new one.
-    lost_sessions: Vec<Arc<SessionHandle>>,
-    states: watch::Sender<RegistrationState>,
-}
-
-/// What is known about the registered key.
-struct RegisteredKey {
-    session: Arc<SessionHandle>,
-    /// The revision of the last write; `None` while a write is in progress or its outcome is unknown.
-    revision: Option<i64>,
-    /// A write had an unknown outcome and may still be applied after later requests.
-    may_apply_late: bool,
-}
-
-impl RegistrationTask {
-    async fn run(
-        mut self,
-        first: oneshot::Sender<Result<()>>,
-        mut withdrawn: oneshot::Receiver<oneshot::Sender<Result<()>>>,
-    ) {
-        let reply = tokio::select! {
-            reply = &mut withdrawn => reply.ok(),
-            () = self.keep(first) => return self.withdraw(None).await,
-        };
-        self.withdraw(reply).await;
-    }
-
-    /// Registers the endpoint, and registers it again after each unexpected loss. Returns when it must not be
-    /// registered any more.
-    async fn keep(&mut self, first: oneshot::Sender<Result<()>>) {
-        let deadline = Instant::now() + self.client.call_options().deadline;
-        let mut failures = 0;
-        let registered = loop {
-            match self.register(None).await {
-                // It is safe to repeat the write after an unknown outcome.
-                Err(error)
-                    if error.outcome == Outcome::Unknown
-                        && is_transient(&error)
-                        && Instant::now() < deadline =>
-                {
-                    failures += 1;
-                    sleep(ATTEMPTS.after(failures)).await;
-                }
-                registered => break registered,
-            }
-        };
-        let failed = registered.is_err();
-        let _ = first.send(registered);
-        if failed {
-            return;
-        }
-        while let Some(registered_key) = &self.registered_key {
-            let loss = registered_key.session.validity().lost().await;
-            if registered_key.session.is_closed() {
-                // The client is closing, so do not register again.
-                self.states.send_replace(RegistrationState::Lost(loss));
-                return;
-            }
-            tracing::warn!(key = ?self.put.key, %loss, "the session of a registration was lost; registering again");
-            self.states.send_replace(RegistrationState::Lost(loss));
-            let mut failures = 0;
-            while let Err(error) = self.register(Some(loss)).await {
-                tracing::debug!(%error, "could not register again; retrying");
-                if error.kind == Kind::Closed {
-                    return;
-                }
-                failures += 1;
-                sleep(ATTEMPTS.after(failures)).await;
-            }
-        }
-    }
-
-    /// Writes the key with a valid session.
-    async fn register(&mut self, after: Option<Loss>) -> Result<()> {
-        let session = self.session_source.handle(&self.client).await?;
-        let lost = self
-            .registered_key
-            .take_if(|registered_key| !Arc::ptr_eq(&registered_key.session, &session));
-        self.lost_sessions.extend(lost.map(|lost| lost.session));
-        let same = self.registered_key.take();
-        let registered_key = self.registered_key.insert(RegisteredKey {
-            may_apply_late: same.is_some_and(|registered_key| {
-                registered_key.may_apply_late || registered_key.revision.is_none()
-            }),
-            session,
-            revision: None,
-        });
-        let put = Put {
-            lease: registered_key.session.validity().lease(),
-            ..self.put.clone()
-        };
-        match self.client.put_with(put).await {
-            Ok(done) => {
-                let revision = done.header.revision;
-                registered_key.revision = Some(revision);
-                self.lost_sessions.clear();
-                registered_key.session.validity().observe_revision(revision);
-                self.states
-                    .send_replace(RegistrationState::Registered { revision, after });
-                Ok(())
-            }
-            Err(error) => {
-                if error.outcome == Outcome::NotApplied && !registered_key.may_apply_late {
-                    self.registered_key = None;
-                }
-                Err(error)
-            }
-        }
-    }
-
-    /// Removes the key if it may exist, while its session is valid.
-    async fn withdraw(self, reply: Option<oneshot::Sender<Result<()>>>) {
-        drop(self.lost_sessions);
-        let Some(registered_key) = self.registered_key else {
-            reply.map(|reply| reply.send(Ok(())));
-            return;
-        };
-        let key = self.put.key;
-        let unchanged = match registered_key.revision {
-            Some(revision) if !registered_key.may_apply_late => {
-                Compare::mod_revision(key.clone(), Relation::Equal, revision)
-            }
-            _ => Compare::lease(
-                key.clone(),
-                Relation::Equal,
-                registered_key.session.validity().lease(),
-            ),
-        };
-        let removal = Txn::when([unchanged]).then([Op::Delete(Delete::new(KeyRange::key(key)))]);
-        let removed = remove(&self.client, &registered_key.session, &removal).await;
-        reply.map(|reply| reply.send(removed));
-        if registered_key.may_apply_late || registered_key.revision.is_none() {
-            sleep(LATE_APPLY_LIMIT).await;
-            let _ = remove(&self.client, &registered_key.session, &removal).await;
-        }
+    /// Withdraws the endpoint and then waits for `wait`, so that callers learn of it and finish their requests. Keep
+    /// serving until this method returns.
+    ///
+    /// # Errors
+    /// See [`Registration::withdraw`]. After an error it does not wait.
+    pub async fn drain(&self, wait: Duration) -> Result<()> {
+        self.withdraw().await?;
+        sleep(wait).await;
+        Ok(())
     }
 }
 
-/// Retries transient failures until the session ends, which deletes the key.
-async fn remove(client: &Client, session: &SessionHandle, removal: &Txn) -> Result<()> {
-    let mut failures = 0;
-    while session.validity().state().loss().is_none() {
-        match client.txn(removal.clone()).await {
-            Ok(_) => return Ok(()),
-            Err(error) if is_transient(&error) => {
-                failures += 1;
-                sleep(ATTEMPTS.after(failures)).await;
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
+fn closed(message: &str) -> Error {
+    Error::local(Kind::Closed, Code::Cancelled, message)
 }

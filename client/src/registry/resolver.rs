@@ -1,16 +1,46 @@
 //! A resolver reads the current endpoints of a service from a cache, and chooses one for each request.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::Instant;
 
-use super::endpoint::{self, Endpoint};
+use super::chooser::{Chooser, Pick};
+use super::endpoint::Endpoint;
+use super::entry::{self, Addresses, RegistryEntry};
 use crate::cache::Cache;
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::locks::Mutex;
+use crate::session::shared::DEFAULT_TTL;
+
+/// Which service to follow, and how to choose among its endpoints.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Resolve {
+    /// The name of the service.
+    pub service: Bytes,
+    /// Leave out the endpoints of services below this one, such as `api/admin` for `api`. Go's resolver includes them.
+    pub exact: bool,
+    /// [`Resolver::pick`] chooses among the endpoints with this [zone](Endpoint::zone) while one of them is usable.
+    pub zone: Option<String>,
+    /// How long [`Resolver::pick`] avoids an address after [`Resolver::report_failure`].
+    pub avoid_for: Duration,
+}
+
+impl Resolve {
+    /// Follows `service` and the services below it, prefers no zone, and avoids a failed address for ten seconds. By
+    /// then a dead process with the default TTL has left the registry.
+    pub fn new(service: impl Into<Bytes>) -> Resolve {
+        Resolve {
+            service: service.into(),
+            exact: false,
+            zone: None,
+            avoid_for: DEFAULT_TTL,
+        }
+    }
+}
 
 /// The endpoints of a service, as far as this process knows them. It follows all changes and reconnects by itself.
 /// While disconnected it returns the last known endpoints; [`Cache::lag`] of its cache says how old they are. Clones
@@ -35,63 +65,68 @@ pub struct Resolver {
     shared: Arc<Shared>,
 }
 
-#[derive(Default)]
 struct Shared {
+    /// The service, if only its own endpoints count.
+    exact: Option<Bytes>,
     decoded: Mutex<Decoded>,
-    /// Counts the choices for `Pick::RoundRobin`.
-    turn: AtomicUsize,
 }
 
 /// The decoded endpoints, and the version of the cache that they were read from.
-#[derive(Default)]
 struct Decoded {
     version: Option<u64>,
-    endpoints: Arc<[Endpoint]>,
-}
-
-/// How to choose an endpoint.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Pick {
-    /// Each endpoint in turn, in key order.
-    #[default]
-    RoundRobin,
-    /// A random endpoint, each with the same probability.
-    Random,
+    chooser: Chooser,
 }
 
 impl Client {
-    /// Follows the endpoints of a service. All endpoints registered before this call are known when it returns.
+    /// Follows the healthy endpoints of a service and of the services below it, as Go's resolver does. All endpoints
+    /// registered before this call are known when it returns.
     ///
     /// # Errors
     /// See [`Client::cache`].
     pub async fn resolve(&self, service: impl Into<Bytes>) -> Result<Resolver> {
-        let keys = KeyRange::prefix(endpoint::prefix(&service.into()));
+        self.resolve_with(Resolve::new(service)).await
+    }
+
+    /// Like [`Client::resolve`], without the endpoints of the services below this one.
+    ///
+    /// # Errors
+    /// See [`Client::cache`].
+    pub async fn resolve_exact(&self, service: impl Into<Bytes>) -> Result<Resolver> {
+        let resolve = Resolve {
+            exact: true,
+            ..Resolve::new(service)
+        };
+        self.resolve_with(resolve).await
+    }
+
+    /// Like [`Client::resolve`], with all options.
+    ///
+    /// # Errors
+    /// See [`Client::cache`].
+    pub async fn resolve_with(&self, resolve: Resolve) -> Result<Resolver> {
+        let keys = KeyRange::prefix(entry::prefix(&resolve.service));
         Ok(Resolver {
             cache: self.cache(keys).await?,
-            shared: Arc::default(),
+            shared: Arc::new(Shared {
+                exact: resolve.exact.then_some(resolve.service),
+                decoded: Mutex::new(Decoded {
+                    version: None,
+                    chooser: Chooser::new(resolve.zone, resolve.avoid_for),
+                }),
+            }),
         })
     }
 }
 
 impl Resolver {
-    /// Returns all registered endpoints, in key order. Values that are not valid endpoints are skipped.
+    /// Returns the healthy endpoints in key order, including those that [`Resolver::pick`] avoids. An address with
+    /// several registrations appears once, with the metadata that was written last. Values that are not valid endpoints
+    /// are skipped.
     ///
     /// # Errors
     /// The user may not read the keys any more, or the resolver or the client was closed.
     pub fn endpoints(&self) -> Result<Arc<[Endpoint]>> {
-        // Read the version first. If the keys change after this line, they are decoded again at the next call.
-        let version = self.cache.version()?;
-        let mut decoded = self.shared.decoded.lock();
-        if decoded.version != Some(version) {
-            let kvs = self.cache.range(self.cache.keys().clone())?.kvs;
-            decoded.endpoints = kvs
-                .iter()
-                .filter_map(|kv| endpoint::decode(&kv.value))
-                .collect();
-            decoded.version = Some(version);
-        }
-        Ok(decoded.endpoints.clone())
+        self.with_chooser(|chooser| chooser.endpoints().clone())
     }
 
     /// Waits until the endpoints differ from `seen`, and returns them.
@@ -109,20 +144,20 @@ impl Resolver {
         }
     }
 
-    /// Chooses an endpoint; `None` when there is none.
+    /// Chooses an endpoint; `None` only when the service has none. It leaves out reported addresses, then for
+    /// [`Pick::Weighted`] those of weight 0, and then those outside the preferred zone. A step that would leave nothing
+    /// is skipped.
     ///
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn pick(&self, pick: Pick) -> Result<Option<Endpoint>> {
-        let endpoints = self.endpoints()?;
-        if endpoints.is_empty() {
-            return Ok(None);
-        }
-        let number = match pick {
-            Pick::RoundRobin => self.shared.turn.fetch_add(1, Ordering::Relaxed) % endpoints.len(),
-            Pick::Random => fastrand::usize(..endpoints.len()),
-        };
-        Ok(endpoints.get(number).cloned())
+        self.with_chooser(|chooser| chooser.pick(pick, Instant::now()).cloned())
+    }
+
+    /// Reports that `address` did not answer. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
+    /// registry does not change. It has no effect for an unknown address or on a closed resolver.
+    pub fn report_failure(&self, address: &str) {
+        let _ = self.with_chooser(|chooser| chooser.avoid(address, Instant::now()));
     }
 
     /// Closes the resolver and its clones. Later calls fail with `Closed`. Closing it again has no effect. Never waits.
@@ -133,5 +168,34 @@ impl Resolver {
     /// The cache of the service's keys, for example to wait until it includes a recent registration.
     pub fn cache(&self) -> &Cache {
         &self.cache
+    }
+
+    /// Calls `read` with a chooser that has the cache's current endpoints.
+    fn with_chooser<T>(&self, read: impl FnOnce(&mut Chooser) -> T) -> Result<T> {
+        // Read the version first. If the keys change after this line, they are decoded again at the next call.
+        let version = self.cache.version()?;
+        let mut decoded = self.shared.decoded.lock();
+        if decoded.version != Some(version) {
+            decoded.chooser.replace(self.decode()?);
+            decoded.version = Some(version);
+        }
+        Ok(read(&mut decoded.chooser))
+    }
+
+    fn decode(&self) -> Result<Arc<[Endpoint]>> {
+        let exact = self.shared.exact.as_ref();
+        let mut addresses = Addresses::default();
+        for kv in self.cache.range(self.cache.keys().clone())?.kvs {
+            if let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value)
+                && entry.failure.is_none()
+                && exact.is_none_or(|service| *service == entry.service)
+            {
+                addresses.add(entry, &kv);
+            }
+        }
+        Ok(addresses
+            .into_entries()
+            .map(|entry| entry.endpoint)
+            .collect())
     }
 }

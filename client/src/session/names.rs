@@ -43,6 +43,11 @@ impl Names {
 }
 
 impl Name {
+    /// Tells apart the names below one prefix; the first is 0.
+    pub(crate) fn number(&self) -> u32 {
+        self.number
+    }
+
     /// The key for the session with `lease`.
     pub(crate) fn key(&self, lease: i64) -> Bytes {
         let mut key = self.prefix.to_vec();

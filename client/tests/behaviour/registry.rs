@@ -1,22 +1,91 @@
 //! Registrations whose writes have unknown outcomes or are cancelled, and the removal of their keys.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
-use keystead_client::{Endpoint, Kind, Loss, RegistrationState};
+use bytes::Bytes;
+use keystead_client::serde_json::{Value, json};
+use keystead_client::{Check, Endpoint, KeyValue, Kind, Loss, Register, RegistrationState};
 use keystead_proto::etcdserverpb::compare::TargetUnion;
 use keystead_proto::etcdserverpb::request_op::Request;
 use keystead_proto::etcdserverpb::response_op::Response;
 use keystead_proto::etcdserverpb::{
-    LeaseGrantResponse, LeaseRevokeResponse, PutRequest, PutResponse, ResponseHeader, ResponseOp,
+    LeaseGrantResponse, LeaseRevokeResponse, RangeResponse, RequestOp, ResponseHeader, ResponseOp,
     TxnRequest, TxnResponse,
 };
 use tokio::time::timeout;
 
-use crate::member::{Member, Reply, say};
+use crate::member::{Member, Reply, eventually, say};
 use crate::watch_server::LIMIT;
 
 const LEASE: i64 = 0x2a;
-const KEY: &[u8] = b"services/api/10.0.0.1:80";
+const KEY: &str = "services/api/10.0.0.1:80";
+const UNKNOWN_OUTCOME: Reply = Reply::Fail(14, "etcdserver: leader changed");
+
+/// Runs transactions that compare mod revisions of single keys.
+#[derive(Clone, Default)]
+struct Store(Arc<Mutex<BTreeMap<Bytes, KeyValue>>>, Arc<AtomicUsize>);
+
+impl Store {
+    fn run(&self, txn: TxnRequest) -> Reply {
+        let mut kvs = self.kvs();
+        let revision = self.1.fetch_add(1, Ordering::Relaxed) as i64 + 7;
+        let succeeded = txn.compare.iter().all(|compare| {
+            let stored = kvs.get(&compare.key).map_or(0, |kv| kv.mod_revision);
+            compare.target_union == Some(TargetUnion::ModRevision(stored))
+        });
+        let run = |op: RequestOp| match op.request {
+            Some(Request::RequestRange(range)) => Response::ResponseRange(RangeResponse {
+                kvs: kvs.get(&range.key).cloned().into_iter().collect(),
+                ..Default::default()
+            }),
+            Some(Request::RequestPut(put)) => {
+                let kv = KeyValue {
+                    key: put.key.clone(),
+                    value: put.value,
+                    lease: put.lease,
+                    mod_revision: revision,
+                    ..Default::default()
+                };
+                kvs.insert(put.key, kv);
+                Response::ResponsePut(Default::default())
+            }
+            Some(Request::RequestDeleteRange(delete)) => {
+                kvs.remove(&delete.key);
+                Response::ResponseDeleteRange(Default::default())
+            }
+            other => panic!("{other:?}"),
+        };
+        let ops = if succeeded { txn.success } else { txn.failure };
+        let responses = ops
+            .into_iter()
+            .map(run)
+            .map(|it| ResponseOp { response: Some(it) });
+        say(&TxnResponse {
+            header: header(revision),
+            succeeded,
+            responses: responses.collect(),
+        })
+    }
+
+    fn kvs(&self) -> MutexGuard<'_, BTreeMap<Bytes, KeyValue>> {
+        self.0.lock().expect("no thread panicked")
+    }
+
+    /// The keys with their leases.
+    fn leases(&self) -> Vec<(Bytes, i64)> {
+        self.kvs()
+            .values()
+            .map(|kv| (kv.key.clone(), kv.lease))
+            .collect()
+    }
+
+    async fn becomes_empty(&self) {
+        eventually("no keys", async || self.kvs().is_empty().then_some(())).await;
+    }
+}
 
 fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader {
@@ -25,10 +94,13 @@ fn header(revision: i64) -> Option<ResponseHeader> {
     })
 }
 
-/// Grants a lease with a long TTL and confirms removals. `put` answers writes by their number from 0.
-async fn member(put: impl Fn(usize) -> Reply + Send + Sync + 'static) -> Member {
-    let puts = AtomicUsize::new(0);
-    Member::start(move |call| match call.method.as_str() {
+/// Grants a lease with a long TTL. `first` answers the first transaction, and the store all others.
+async fn member(
+    first: impl Fn(&Store, TxnRequest) -> Reply + Send + Sync + 'static,
+) -> (Member, Store) {
+    let (store, txns) = (Store::default(), AtomicUsize::new(0));
+    let served = store.clone();
+    let member = Member::start(move |call| match call.method.as_str() {
         "LeaseGrant" => say(&LeaseGrantResponse {
             header: header(1),
             id: LEASE,
@@ -36,39 +108,11 @@ async fn member(put: impl Fn(usize) -> Reply + Send + Sync + 'static) -> Member 
             error: String::new(),
         }),
         "LeaseRevoke" => say(&LeaseRevokeResponse { header: header(1) }),
-        "Put" => put(puts.fetch_add(1, Ordering::Relaxed)),
-        "Txn" => say(&TxnResponse {
-            header: header(9),
-            succeeded: true,
-            responses: vec![ResponseOp {
-                response: Some(Response::ResponseDeleteRange(Default::default())),
-            }],
-        }),
+        "Txn" if txns.fetch_add(1, Ordering::Relaxed) == 0 => first(&served, call.read()),
+        "Txn" => served.run(call.read()),
         _ => Reply::Silence,
-    })
-    .await
-}
-
-fn done() -> Reply {
-    say(&PutResponse {
-        header: header(7),
-        prev_kv: None,
-    })
-}
-
-/// Waits for the removal of the key, and returns its condition.
-async fn removal(member: &Member) -> Option<TargetUnion> {
-    let calls = member.asked("Txn", 1).await;
-    let txn: TxnRequest = calls[0].read();
-    let [compare] = &txn.compare[..] else {
-        panic!("{txn:?}");
-    };
-    let [op] = &txn.success[..] else {
-        panic!("{txn:?}");
-    };
-    assert_eq!(compare.key, KEY);
-    assert!(matches!(&op.request, Some(Request::RequestDeleteRange(delete)) if delete.key == KEY));
-    compare.target_union.clone()
+    });
+    (member.await, store)
 }
 
 fn endpoint() -> Endpoint {
@@ -76,8 +120,8 @@ fn endpoint() -> Endpoint {
 }
 
 #[tokio::test]
-async fn withdrawing_removes_the_key_only_if_it_has_not_changed() {
-    let member = member(|_| done()).await;
+async fn registering_and_withdrawing_take_one_transaction_each() {
+    let (member, store) = member(Store::run).await;
     let client = member.client();
     let registered = client.register("services/api", endpoint()).await;
     let registration = registered.expect("registered");
@@ -86,41 +130,88 @@ async fn withdrawing_removes_the_key_only_if_it_has_not_changed() {
         after: None,
     };
     assert_eq!(registration.state(), state);
-    let put: PutRequest = member.calls("Put")[0].read();
-    assert_eq!((&put.key[..], put.lease), (KEY, LEASE));
+    assert_eq!(store.leases(), [(KEY.into(), LEASE)]);
     registration.withdraw().await.expect("withdrawn");
-    assert_eq!(removal(&member).await, Some(TargetUnion::ModRevision(7)));
+    assert_eq!((store.leases(), member.calls("Txn").len()), (vec![], 2));
+    assert_eq!(registration.state(), RegistrationState::Withdrawn);
+
+    let again = registration.withdraw().await.expect_err("nothing is left");
+    assert_eq!(
+        (again.kind, &*again.message),
+        (Kind::Closed, "the endpoint was already withdrawn")
+    );
+    let end = registration.changed(RegistrationState::Withdrawn).await;
+    assert_eq!(
+        end.expect_err("it is final").message,
+        "the registration was withdrawn"
+    );
 }
 
 #[tokio::test]
-async fn a_registration_with_an_unknown_outcome_is_repeated_and_removed_by_lease() {
-    let member = member(|count| match count {
-        0 => Reply::Fail(14, "etcdserver: leader changed"),
-        _ => done(),
-    })
-    .await;
+async fn withdrawing_spares_a_key_that_was_replaced_unnoticed() {
+    let (member, store) = member(Store::run).await;
     let client = member.client();
     let registered = client.register("services/api", endpoint()).await;
-    drop(registered.expect("registered"));
-    assert_eq!(member.calls("Put").len(), 2);
-    // The first write may still be applied, at an unknown revision.
-    assert_eq!(removal(&member).await, Some(TargetUnion::Lease(LEASE)));
+    let registration = registered.expect("registered");
+    for kv in store.kvs().values_mut() {
+        (kv.lease, kv.mod_revision) = (1, 8);
+    }
+    registration.withdraw().await.expect("withdrawn");
+    assert_eq!(store.leases(), [(KEY.into(), 1)]);
+}
+
+#[tokio::test]
+async fn a_write_with_an_unknown_outcome_is_repeated_and_leaves_one_key() {
+    for applied in [false, true] {
+        let (member, store) = member(move |store, txn| {
+            if applied {
+                store.run(txn);
+            }
+            UNKNOWN_OUTCOME
+        })
+        .await;
+        let client = member.client();
+        let registered = client.register("services/api", endpoint()).await;
+        let registration = registered.expect("registered");
+        assert_eq!(store.leases(), [(KEY.into(), LEASE)]);
+        drop(registration);
+        store.becomes_empty().await;
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_is_written_after_its_withdrawal_is_removed_too() {
+    let (member, store) = member(|_, _| UNKNOWN_OUTCOME).await;
+    let client = member.client();
+    let registered = client.register("services/api", endpoint()).await;
+    registered
+        .expect("registered")
+        .withdraw()
+        .await
+        .expect("withdrawn");
+    store.run(member.calls("Txn")[0].read());
+    assert_eq!(store.leases(), [(KEY.into(), LEASE)]);
+    store.becomes_empty().await;
 }
 
 #[tokio::test]
 async fn a_registration_dropped_before_its_response_removes_its_key() {
-    let member = member(|_| Reply::Silence).await;
+    let (member, store) = member(|store, txn| {
+        store.run(txn);
+        Reply::Silence
+    })
+    .await;
     let client = member.client();
     tokio::select! {
         _ = client.register("services/api", endpoint()) => panic!("the server does not answer"),
-        _ = member.asked("Put", 1) => {}
+        () = eventually("the key", async || (!store.kvs().is_empty()).then_some(())) => {}
     }
-    assert_eq!(removal(&member).await, Some(TargetUnion::Lease(LEASE)));
+    store.becomes_empty().await;
 }
 
 #[tokio::test]
 async fn a_registration_is_not_repeated_after_the_client_has_ended_its_sessions() {
-    let member = member(|_| done()).await;
+    let (member, _) = member(Store::run).await;
     let client = member.client();
     let registered = client.register("services/api", endpoint()).await;
     let registration = registered.expect("registered");
@@ -139,27 +230,62 @@ async fn a_registration_is_not_repeated_after_the_client_has_ended_its_sessions(
         (over.kind, state),
         (Kind::Closed, RegistrationState::Lost(Loss::Revoked))
     );
-    assert_eq!(member.calls("Put").len(), 1);
+    assert_eq!(member.calls("Txn").len(), 1);
 }
 
 #[tokio::test]
 async fn a_refused_registration_fails_without_a_retry() {
-    let member = member(|_| Reply::Fail(7, "etcdserver: permission denied")).await;
+    let (member, _) = member(|_, _| Reply::Fail(3, "etcdserver: request is too large")).await;
     let client = member.client();
     let refused = client.register("services/api", endpoint()).await;
-    let error = refused.err().expect("it is refused");
-    assert_eq!(error.kind, Kind::PermissionDenied);
-    assert_eq!(
-        (member.calls("Put").len(), member.calls("Txn").len()),
-        (1, 0)
-    );
+    assert_eq!(refused.err().expect("it is refused").kind, Kind::TooLarge);
+    assert_eq!(member.calls("Txn").len(), 1);
+}
+
+#[tokio::test]
+async fn an_unusable_endpoint_or_check_is_refused_before_any_request() {
+    let (member, _) = member(Store::run).await;
+    let client = member.client();
+    let deep = Endpoint {
+        metadata: (0..200).fold(Value::Null, |inner, _| json!([inner])),
+        ..endpoint()
+    };
+    let check = Check::new(|| async { Ok(()) });
+    let interval = Duration::ZERO;
+    for (endpoint, check, message) in [
+        (
+            Endpoint::new(""),
+            check.clone(),
+            "an endpoint's address must not be empty",
+        ),
+        (
+            deep,
+            check.clone(),
+            "an endpoint's metadata is nested too deeply",
+        ),
+        (
+            endpoint(),
+            Check { interval, ..check },
+            "a check's interval must be greater than 0",
+        ),
+    ] {
+        let refused = client
+            .register_checked(Register::new("services/api", endpoint), check)
+            .await;
+        let error = refused.err().expect("it is refused");
+        assert_eq!(
+            (error.kind, &*error.message),
+            (Kind::InvalidArgument, message)
+        );
+    }
+    assert!(member.calls("LeaseGrant").is_empty());
 }
 
 #[tokio::test]
 async fn the_lease_of_a_lost_session_is_revoked_only_after_the_key_has_a_new_one() {
-    const FAILED_PUTS: usize = 3;
-    let (grants, puts) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    let (revoked, mut puts_before_revoke) = tokio::sync::mpsc::unbounded_channel();
+    const FAILED_TXNS: usize = 3;
+    let (store, grants, later_txns) = (Store::default(), AtomicUsize::new(0), AtomicUsize::new(0));
+    let (revoked, mut keys_at_revoke) = tokio::sync::mpsc::unbounded_channel();
     // Keepalives get no answer, so the client gives up the first lease while the server still has it.
     let member = Member::start(move |call| match call.method.as_str() {
         "LeaseGrant" => {
@@ -171,13 +297,15 @@ async fn the_lease_of_a_lost_session_is_revoked_only_after_the_key_has_a_new_one
                 error: String::new(),
             })
         }
-        "Put" if call.read::<PutRequest>().lease == LEASE => done(),
-        "Put" if puts.fetch_add(1, Ordering::Relaxed) < FAILED_PUTS => {
-            Reply::Fail(14, "etcdserver: leader changed")
+        "Txn"
+            if grants.load(Ordering::Relaxed) > 1
+                && later_txns.fetch_add(1, Ordering::Relaxed) < FAILED_TXNS =>
+        {
+            UNKNOWN_OUTCOME
         }
-        "Put" => done(),
+        "Txn" => store.run(call.read()),
         "LeaseRevoke" => {
-            revoked.send(puts.load(Ordering::Relaxed)).ok();
+            revoked.send(store.leases()).ok();
             say(&LeaseRevokeResponse { header: header(1) })
         }
         _ => Reply::Silence,
@@ -186,6 +314,6 @@ async fn the_lease_of_a_lost_session_is_revoked_only_after_the_key_has_a_new_one
     let client = member.client();
     let registered = client.register("services/api", endpoint()).await;
     let _registration = registered.expect("registered");
-    let puts = timeout(LIMIT, puts_before_revoke.recv()).await;
-    assert_eq!(puts.expect("in time"), Some(FAILED_PUTS + 1));
+    let keys = timeout(LIMIT, keys_at_revoke.recv()).await;
+    assert_eq!(keys.expect("in time"), Some(vec![(KEY.into(), LEASE + 1)]));
 }

@@ -1,0 +1,544 @@
+//! The keys of one registration on one session: writes them, follows them, and tells what the registry holds.
+//!
+//! A claim takes the address's plain key if that is free, and otherwise a further key, until the plain one is free. Every
+//! write requires that both keys are as the claim last saw them, and reads them again. So a write may be repeated, and
+//! never replaces or deletes the key of another registration. Only a user who may not read the keys writes blindly.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
+use tokio::time::{Instant, sleep};
+
+use super::endpoint::Endpoint;
+use super::entry::{self, CheckFailure};
+use crate::backoff::ATTEMPTS;
+use crate::client::Client;
+use crate::error::{Error, Kind, Outcome, Result};
+use crate::key_range::{KeyRange, join};
+use crate::kv::delete::Delete;
+use crate::kv::put::Put;
+use crate::kv::range::Range;
+use crate::lock::queue_entry::{LATE_APPLY_LIMIT, is_transient};
+use crate::process::Process;
+use crate::session::clock::Moment;
+use crate::session::names::Name;
+use crate::session::task::SessionHandle;
+use crate::txn::compare::{Compare, Relation};
+use crate::txn::{Op, OpResult, Txn, TxnResult};
+use crate::watch::Watch;
+use crate::watch::notice::{Event, EventKind, Notice, ResetCause};
+use crate::watch::watcher::Watcher;
+
+/// The shortest time between two writes of a failing endpoint's reason. Reasons often contain a time or a counter, and
+/// many endpoints fail together.
+const REASON_INTERVAL: Duration = Duration::from_secs(30);
+
+/// One registration on one session.
+pub(super) struct Claim {
+    client: Client,
+    subject: Subject,
+    session: Arc<SessionHandle>,
+    /// Reserves the ID in the keys.
+    name: Name,
+    /// The leases of this registration's lost sessions. A plain key on one of them counts as free.
+    former_leases: Vec<i64>,
+    plain: Slot,
+    further: Slot,
+    reason: Reason,
+    /// The revision at which the slots were seen; 0 while they are only assumed to be empty.
+    revision: i64,
+    /// The slots must be read again before the claim relies on them.
+    stale: bool,
+    /// When a write last had an unknown outcome. It may still be applied after later requests.
+    unknown_write: Option<Instant>,
+    hold: Hold,
+    /// The user may not read the keys or write a further one, so the claim has overwritten the plain key.
+    blind: bool,
+    watcher: Option<Watcher>,
+}
+
+/// What is registered, and by which process.
+#[derive(Clone)]
+pub(super) struct Subject {
+    pub(super) service: Bytes,
+    pub(super) endpoint: Endpoint,
+    process: Process,
+}
+
+/// What the registry should hold.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Goal<'a> {
+    Healthy,
+    Failing(&'a CheckFailure),
+    Absent,
+}
+
+/// Whether the claim has a healthy key.
+#[derive(PartialEq)]
+pub(super) enum Hold {
+    None,
+    /// It has this key.
+    Key(KeyValue),
+    /// The key is gone, and the claim does not know yet whether its lease is gone too.
+    Vanished,
+    /// Another client has deleted the key. The claim writes no key any more.
+    Removed,
+}
+
+/// A key, and what the store had there.
+struct Slot {
+    key: Bytes,
+    seen: Option<KeyValue>,
+}
+
+/// The key that tells why the endpoint is failing.
+struct Reason {
+    key: Bytes,
+    may_exist: bool,
+    /// The failure that was last stored or refused, and when.
+    written: Option<(CheckFailure, Instant)>,
+    warned: bool,
+}
+
+impl Subject {
+    /// # Errors
+    /// `InvalidArgument`: resolvers would skip the endpoint.
+    pub(super) fn new(service: Bytes, endpoint: Endpoint, process: Process) -> Result<Subject> {
+        if endpoint.address.is_empty() {
+            return Err(Error::invalid("an endpoint's address must not be empty"));
+        }
+        if entry::healthy_endpoint(&entry::encode(&endpoint, &process, 0)).is_none() {
+            return Err(Error::invalid(
+                "an endpoint's metadata is nested too deeply",
+            ));
+        }
+        Ok(Subject {
+            service,
+            endpoint,
+            process,
+        })
+    }
+}
+
+impl Claim {
+    /// Sends nothing.
+    pub(super) fn new(
+        client: Client,
+        subject: Subject,
+        session: Arc<SessionHandle>,
+        former_leases: Vec<i64>,
+    ) -> Claim {
+        let plain = entry::key(&subject.service, &subject.endpoint.address);
+        let name = session.names().take(join(&plain, b"#"));
+        let further = name.key(session.validity().lease());
+        let address_and_id = &further[entry::prefix(&subject.service).len()..];
+        Claim {
+            reason: Reason {
+                key: join(&entry::failing_prefix(&subject.service), address_and_id),
+                may_exist: false,
+                written: None,
+                warned: false,
+            },
+            plain: Slot {
+                key: plain,
+                seen: None,
+            },
+            further: Slot {
+                key: further,
+                seen: None,
+            },
+            revision: 0,
+            stale: !former_leases.is_empty(),
+            unknown_write: None,
+            hold: Hold::None,
+            blind: false,
+            watcher: None,
+            client,
+            subject,
+            session,
+            name,
+            former_leases,
+        }
+    }
+
+    /// Brings the registry to `goal`, and returns what the claim holds then. Sends nothing if it is there already. The
+    /// future may be dropped.
+    ///
+    /// # Errors
+    /// A request failed. The call may be repeated, also with another goal.
+    pub(super) async fn settle(&mut self, goal: Goal<'_>) -> Result<&Hold> {
+        let settled = if self.blind {
+            self.settle_blindly(goal).await
+        } else {
+            self.settle_guarded(goal).await
+        };
+        let Err(error) = settled else {
+            return Ok(&self.hold);
+        };
+        match error.kind {
+            Kind::PermissionDenied
+                if !self.blind && goal == Goal::Healthy && self.hold == Hold::None =>
+            {
+                self.settle_blindly(goal).await?;
+                tracing::warn!(
+                    key = ?self.plain.key,
+                    "the user may not read and write all keys that begin with this one, so the registration cannot \
+                     share its address or notice its removal"
+                );
+                Ok(&self.hold)
+            }
+            Kind::LeaseNotFound => self.check_lease().await.and(Err(error)),
+            _ => Err(error),
+        }
+    }
+
+    /// Waits until the keys may have changed. The future may be dropped.
+    ///
+    /// # Errors
+    /// The watch could not be created, or has ended. The next call creates it again.
+    pub(super) async fn changed(&mut self) -> Result<()> {
+        if self.blind || self.revision == 0 {
+            return std::future::pending().await;
+        }
+        let watcher = match &self.watcher {
+            Some(watcher) => watcher,
+            None => {
+                // `$` follows `#`, so the range has the plain key and all further ones.
+                let keys = KeyRange::between(self.plain.key.clone(), join(&self.plain.key, b"$"));
+                let watch = Watch {
+                    start_revision: self.revision,
+                    ..Watch::new(keys)
+                };
+                self.watcher.insert(self.client.watch(watch).await?)
+            }
+        };
+        match watcher.next().await {
+            Ok(Some(Notice::Events { events, .. })) => self.apply(events),
+            Ok(Some(Notice::Reset { cause, .. })) => {
+                self.stale = true;
+                if cause == ResetCause::Restored {
+                    self.forget_writes();
+                }
+            }
+            Ok(Some(_)) => {}
+            ended => {
+                self.watcher = None;
+                ended?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the keys. Retries transient failures until the session ends, which deletes them.
+    ///
+    /// # Errors
+    /// The server refused the removal.
+    pub(super) async fn leave(&mut self) -> Result<()> {
+        self.watcher = None;
+        let mut failures = 0;
+        while self.session.usable().is_ok() {
+            match self.settle(Goal::Absent).await {
+                Ok(_) => break,
+                Err(error) if is_transient(&error) => {
+                    failures += 1;
+                    sleep(ATTEMPTS.after(failures)).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// After [`Claim::leave`], removes what a late write has created, and frees the ID for another registration.
+    pub(super) async fn finish(mut self) {
+        if self.unknown_write.is_some() {
+            sleep(LATE_APPLY_LIMIT).await;
+            self.stale = true;
+        }
+        if self.leave().await.is_ok() {
+            self.session.names().free(&self.name);
+        }
+    }
+
+    async fn settle_guarded(&mut self, goal: Goal<'_>) -> Result<()> {
+        let mut refusal = None;
+        loop {
+            if self.hold == Hold::Vanished && goal != Goal::Absent {
+                self.check_lease().await?;
+                self.hold = Hold::Removed;
+            }
+            let goal = if self.hold == Hold::Removed {
+                Goal::Absent
+            } else {
+                goal
+            };
+            let mut writes = self.endpoint_writes(goal);
+            let reason_write = self.reason_write(goal);
+            let has_reason = reason_write.is_some();
+            writes.extend(reason_write.filter(|_| refusal.is_none()));
+            let only_reads = writes.is_empty();
+            if !only_reads || self.stale {
+                self.reason.may_exist |= has_reason;
+                match self.commit(writes).await {
+                    Ok(true) if !only_reads => {}
+                    Ok(_) => continue,
+                    // The endpoint must leave and return even if its reason cannot be stored.
+                    Err(error) if has_reason && refusal.is_none() && is_refusal(&error) => {
+                        refusal = Some(error);
+                        continue;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            if has_reason {
+                self.reason_written(goal, refusal);
+            }
+            return Ok(());
+        }
+    }
+
+    /// The writes that bring the two slots to `goal`.
+    fn endpoint_writes(&self, goal: Goal<'_>) -> Vec<Op> {
+        let (plain, further) = (self.plain.seen.as_ref(), self.further.seen.as_ref());
+        let left_behind = plain.is_some_and(|kv| self.former_leases.contains(&kv.lease));
+        let put = |slot: &Slot| Op::Put(self.healthy_put(slot));
+        let delete_own =
+            |kv: Option<&KeyValue>| kv.filter(|kv| self.owns(kv)).map(|kv| delete(&kv.key));
+        let writes = match goal {
+            Goal::Healthy if plain.is_none() || left_behind => {
+                [Some(put(&self.plain)), delete_own(further)]
+            }
+            Goal::Healthy if self.own_healthy_key().is_none() => [None, Some(put(&self.further))],
+            Goal::Healthy => [None, None],
+            _ if left_behind => [Some(delete(&self.plain.key)), delete_own(further)],
+            _ => [delete_own(plain), delete_own(further)],
+        };
+        writes.into_iter().flatten().collect()
+    }
+
+    fn reason_write(&self, goal: Goal<'_>) -> Option<Op> {
+        let Goal::Failing(failure) = goal else {
+            return self.reason.may_exist.then(|| delete(&self.reason.key));
+        };
+        let due = self.reason.written.as_ref().is_none_or(|(written, at)| {
+            written.since != failure.since
+                || (written.reason != failure.reason && at.elapsed() >= REASON_INTERVAL)
+        });
+        due.then(|| {
+            let value =
+                entry::encode_failing(&self.subject.endpoint, &self.subject.process, failure);
+            Op::Put(self.put(&self.reason.key, value))
+        })
+    }
+
+    fn reason_written(&mut self, goal: Goal<'_>, refusal: Option<Error>) {
+        let reason = &mut self.reason;
+        reason.written = match goal {
+            Goal::Failing(failure) => Some((failure.clone(), Instant::now())),
+            Goal::Healthy | Goal::Absent => None,
+        };
+        reason.may_exist = reason.written.is_some();
+        if let Some(error) = refusal.filter(|_| !reason.warned) {
+            reason.warned = true;
+            tracing::warn!(key = ?reason.key, %error, "could not store why an endpoint is failing");
+        }
+    }
+
+    /// Applies `writes` if the slots have not changed, and reads them. Returns whether they had not changed.
+    async fn commit(&mut self, writes: Vec<Op>) -> Result<bool> {
+        let slots = [&self.plain, &self.further];
+        let unchanged = slots.map(|slot| {
+            let revision = slot.seen.as_ref().map_or(0, |kv| kv.mod_revision);
+            Compare::mod_revision(slot.key.clone(), Relation::Equal, revision)
+        });
+        let reads = slots.map(|slot| Op::Range(Range::new(KeyRange::key(slot.key.clone()))));
+        let txn = Txn::when(unchanged)
+            .then(writes.into_iter().chain(reads.clone()))
+            .otherwise(reads);
+        let mut answer = self.send(txn).await?;
+        for slot in [&mut self.further, &mut self.plain] {
+            let Some(OpResult::Range(mut read)) = answer.results.pop() else {
+                return Err(Error::invalid_response(
+                    "a transaction did not return its reads",
+                ));
+            };
+            slot.seen = read.kvs.pop();
+        }
+        self.revision = answer.header.revision;
+        self.stale = false;
+        if answer.succeeded && self.hold != Hold::Removed {
+            // No other client has changed the slots, so a missing key is one that this claim has deleted.
+            self.hold = Hold::None;
+        }
+        self.update_hold();
+        Ok(answer.succeeded)
+    }
+
+    /// Sends a transaction. A write counts as unknown until its answer says otherwise, because the future may be dropped.
+    async fn send(&mut self, txn: Txn) -> Result<TxnResult> {
+        let before = (self.unknown_write, self.stale);
+        let writes = !txn.only_reads();
+        if writes {
+            (self.unknown_write, self.stale) = (Some(Instant::now()), true);
+        }
+        let answer = self.client.txn(txn).await;
+        match &answer {
+            Err(error) if writes && error.outcome != Outcome::NotApplied => {
+                self.unknown_write = Some(Instant::now())
+            }
+            _ => (self.unknown_write, self.stale) = before,
+        }
+        let answer = answer?;
+        self.session
+            .validity()
+            .observe_revision(answer.header.revision);
+        Ok(answer)
+    }
+
+    /// Overwrites or deletes the plain key. The deletion spares the key of another lease if the user may read it.
+    async fn settle_blindly(&mut self, goal: Goal<'_>) -> Result<()> {
+        let healthy = goal == Goal::Healthy;
+        if !self.stale && healthy == (self.hold != Hold::None) {
+            return Ok(());
+        }
+        let key = self.plain.key.clone();
+        self.hold = if healthy {
+            let write = Txn::default().then([Op::Put(self.healthy_put(&self.plain))]);
+            let was_blind = std::mem::replace(&mut self.blind, true);
+            let written = self.send(write).await;
+            self.blind = was_blind
+                || !written
+                    .as_ref()
+                    .is_err_and(|error| error.outcome == Outcome::NotApplied);
+            Hold::Key(KeyValue {
+                key,
+                mod_revision: written?.header.revision,
+                ..KeyValue::default()
+            })
+        } else {
+            let own = Compare::lease(key.clone(), Relation::Equal, self.lease());
+            match self.send(Txn::when([own]).then([delete(&key)])).await {
+                Err(error) if error.kind == Kind::PermissionDenied => {
+                    self.send(Txn::default().then([delete(&key)])).await?
+                }
+                deleted => deleted?,
+            };
+            Hold::None
+        };
+        self.stale = false;
+        Ok(())
+    }
+
+    /// Applies the events of one revision to the slots.
+    fn apply(&mut self, events: Vec<Event>) {
+        for Event { kind, kv, .. } in events {
+            let mut slots = [&mut self.plain, &mut self.further].into_iter();
+            if let Some(slot) = slots.find(|slot| slot.key == kv.key)
+                && kv.mod_revision > self.revision
+            {
+                slot.seen = (kind == EventKind::Put).then_some(kv);
+            }
+        }
+        self.update_hold();
+    }
+
+    /// Derives the hold from the slots.
+    fn update_hold(&mut self) {
+        if self.hold == Hold::Removed {
+            return;
+        }
+        if let Some(kv) = self.own_healthy_key() {
+            self.hold = Hold::Key(kv.clone());
+        } else if let Hold::Key(held) = &self.hold {
+            // Go and other clients register an address by overwriting its key. That is no request to remove this one.
+            let overwritten = self.plain.seen.as_ref().is_some_and(|kv| {
+                kv.key == held.key
+                    && kv.create_revision == held.create_revision
+                    && kv.lease != held.lease
+            });
+            let maybe_own_deletion = self
+                .unknown_write
+                .is_some_and(|at| at.elapsed() < LATE_APPLY_LIMIT);
+            self.hold = if overwritten || maybe_own_deletion {
+                Hold::None
+            } else {
+                Hold::Vanished
+            };
+        }
+    }
+
+    /// After a restore, a missing key was not deleted on purpose, and must be written again.
+    fn forget_writes(&mut self) {
+        self.reason.written = None;
+        if self.hold != Hold::Removed {
+            self.hold = Hold::None;
+        }
+    }
+
+    /// Ends the session if the server does not have its lease, without waiting for the next renewal.
+    ///
+    /// # Errors
+    /// The session is lost, or the server did not answer.
+    async fn check_lease(&mut self) -> Result<()> {
+        let validity = self.session.validity();
+        let revision = validity.revision();
+        match self.client.time_to_live(validity.lease()).await {
+            Ok(answer) if answer.remaining.is_none() => {
+                validity.unknown(answer.header, revision, Moment::now())
+            }
+            Err(error) if is_transient(&error) => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+        self.session.usable()
+    }
+
+    fn own_healthy_key(&self) -> Option<&KeyValue> {
+        let address = &self.subject.endpoint.address;
+        let has_address = |kv: &KeyValue| {
+            entry::healthy_endpoint(&kv.value).is_some_and(|it| it.address == *address)
+        };
+        let mut seen = self.plain.seen.iter().chain(&self.further.seen);
+        seen.find(|kv| self.owns(kv) && has_address(kv))
+    }
+
+    fn owns(&self, kv: &KeyValue) -> bool {
+        kv.lease == self.lease()
+            && (kv.key == self.further.key || entry::sibling(&kv.value) == self.sibling())
+    }
+
+    fn healthy_put(&self, slot: &Slot) -> Put {
+        let Subject {
+            endpoint, process, ..
+        } = &self.subject;
+        self.put(&slot.key, entry::encode(endpoint, process, self.sibling()))
+    }
+
+    fn put(&self, key: &Bytes, value: Bytes) -> Put {
+        Put {
+            lease: self.lease(),
+            ..Put::new(key.clone(), value)
+        }
+    }
+
+    fn lease(&self) -> i64 {
+        self.session.validity().lease()
+    }
+
+    fn sibling(&self) -> u64 {
+        self.name.number().into()
+    }
+}
+
+fn delete(key: &Bytes) -> Op {
+    Op::Delete(Delete::new(KeyRange::key(key.clone())))
+}
+
+/// Whether the server may accept the same transaction with one write less.
+fn is_refusal(error: &Error) -> bool {
+    matches!(
+        error.kind,
+        Kind::PermissionDenied | Kind::NoSpace | Kind::TooLarge
+    )
+}

@@ -1,0 +1,88 @@
+//! Reads services once, with their healthy and their failing endpoints.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::entry::{self, Addresses, RegistryEntry};
+use crate::client::Client;
+use crate::error::Result;
+use crate::key_range::KeyRange;
+use crate::kv::scan::Scan;
+
+/// The endpoints of a service at one revision. Each address appears once, in key order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Service {
+    /// The name of the service.
+    pub name: Bytes,
+    /// The addresses that have a healthy registration.
+    pub healthy: Vec<RegistryEntry>,
+    /// The addresses whose registrations are all failing. Each entry has a `failure`.
+    pub failing: Vec<RegistryEntry>,
+}
+
+impl Client {
+    /// Reads every service whose name begins with `prefix`, in the order of the names. Other keys are skipped.
+    ///
+    /// # Errors
+    /// See [`Scanner::next_batch`](crate::Scanner::next_batch).
+    pub async fn services(&self, prefix: impl Into<Bytes>) -> Result<Vec<Service>> {
+        let prefix = prefix.into();
+        let mut services = BTreeMap::<Bytes, Addresses>::new();
+        let mut scanner = self.scan(Scan::new(KeyRange::prefix(prefix.clone())));
+        while let Some(kv) = scanner.next().await? {
+            if let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value)
+                && entry.service.starts_with(&prefix)
+            {
+                services
+                    .entry(entry.service.clone())
+                    .or_default()
+                    .add(entry, &kv);
+            }
+        }
+        let services = services.into_iter();
+        Ok(services
+            .map(|(name, addresses)| Service::new(name, addresses))
+            .collect())
+    }
+
+    /// Reads one service, without the services below it. An unknown service has no endpoints.
+    ///
+    /// # Errors
+    /// `PermissionDenied`: the user must be able to read the prefixes `NAME/` and `NAME#failing/`. See also
+    /// [`Scanner::next_batch`](crate::Scanner::next_batch).
+    pub async fn service(&self, name: impl Into<Bytes>) -> Result<Service> {
+        let name = name.into();
+        let mut addresses = Addresses::default();
+        let mut revision = 0;
+        for prefix in [entry::prefix(&name), entry::failing_prefix(&name)] {
+            let mut scanner = self.scan(Scan {
+                revision,
+                ..Scan::new(KeyRange::prefix(prefix))
+            });
+            while let Some(kv) = scanner.next().await? {
+                if let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value)
+                    && entry.service == name
+                {
+                    addresses.add(entry, &kv);
+                }
+            }
+            revision = scanner.revision();
+        }
+        Ok(Service::new(name, addresses))
+    }
+}
+
+impl Service {
+    fn new(name: Bytes, addresses: Addresses) -> Service {
+        let (healthy, failing) = addresses
+            .into_entries()
+            .partition(|entry| entry.failure.is_none());
+        Service {
+            name,
+            healthy,
+            failing,
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! The state of a registration, which its task publishes and its handle reads.
+
+use crate::session::lease_validity::Loss;
+
+/// Whether an endpoint is registered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum RegistrationState {
+    /// The endpoint has been registered since this revision.
+    Registered {
+        /// The revision.
+        revision: i64,
+        /// The loss of a session after which the endpoint was registered again; otherwise `None`.
+        after: Option<Loss>,
+    },
+    /// The session was lost for this reason. The endpoint is not registered, or will disappear soon. It is being
+    /// registered again.
+    Lost(Loss),
+    /// The endpoint is not registered because its check fails: see
+    /// [`Registration::failure`](crate::Registration::failure). It returns when the check passes.
+    Failing,
+    /// Another client deleted the registration's key. The deletion may be intended, so the endpoint is not registered
+    /// again unless its session is lost.
+    Removed,
+    /// This process has withdrawn the endpoint. The state does not change again.
+    Withdrawn,
+}

@@ -1,0 +1,232 @@
+//! The task of a registration. It keeps the registry in step with the check's verdict, starts again with a new session
+//! after a loss, and publishes the state. It ends when the endpoint is withdrawn or the client is closed.
+
+use std::convert::Infallible;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep};
+
+use super::check::Verdict;
+use super::claim::{Claim, Goal, Hold, Subject};
+use super::entry;
+use super::state::RegistrationState;
+use crate::backoff::ATTEMPTS;
+use crate::client::Client;
+use crate::error::{Error, Kind, Outcome, Result};
+use crate::lock::queue_entry::is_transient;
+use crate::session::lease_validity::Loss;
+use crate::session::shared::SessionSource;
+use crate::session::task::SessionHandle;
+
+/// The task of a registration.
+pub(super) struct RegistrationTask {
+    client: Client,
+    subject: Subject,
+    session_source: SessionSource,
+    verdicts: watch::Receiver<Verdict>,
+    states: watch::Sender<RegistrationState>,
+    /// The caller that waits for the first write, and its deadline.
+    first: Option<(oneshot::Sender<Result<()>>, Instant)>,
+    /// Why the last session was lost, until the endpoint is registered again.
+    loss: Option<Loss>,
+    /// The sessions that were lost since the last successful write. The server may still have their leases, and one of
+    /// them the key. Dropping a session revokes its lease, so they are kept until the key has a new one.
+    lost_sessions: Vec<Arc<SessionHandle>>,
+    /// The number of requests in a row that have failed.
+    failures: u32,
+    /// One of those failures was logged as a warning.
+    warned: bool,
+}
+
+impl RegistrationTask {
+    pub(super) fn new(
+        client: Client,
+        subject: Subject,
+        ttl: Duration,
+        verdicts: watch::Receiver<Verdict>,
+        states: watch::Sender<RegistrationState>,
+        first: oneshot::Sender<Result<()>>,
+    ) -> RegistrationTask {
+        RegistrationTask {
+            first: Some((first, Instant::now() + client.call_options().deadline)),
+            client,
+            subject,
+            session_source: SessionSource::Shared(ttl),
+            verdicts,
+            states,
+            loss: None,
+            lost_sessions: Vec::new(),
+            failures: 0,
+            warned: false,
+        }
+    }
+
+    /// Keeps the endpoint registered and polls `checking`, until the sender of `keep` is dropped. Then it removes the
+    /// keys, and reports the result to `withdrawal`.
+    pub(super) async fn run(
+        mut self,
+        checking: impl Future<Output = Infallible>,
+        keep: oneshot::Receiver<()>,
+        withdrawal: watch::Sender<Option<Result<()>>>,
+    ) {
+        let mut claim = None;
+        let requested = tokio::select! {
+            biased;
+            _ = keep => true,
+            _ = self.keep(&mut claim) => false,
+            never = checking => match never {},
+        };
+        self.lost_sessions.clear();
+        let left = match &mut claim {
+            Some(claim) => claim.leave().await,
+            None => Ok(()),
+        };
+        if requested {
+            if left.is_ok() {
+                self.publish(RegistrationState::Withdrawn);
+            }
+            withdrawal.send_replace(Some(left));
+        }
+        drop((self, withdrawal));
+        if let Some(claim) = claim {
+            claim.finish().await;
+        }
+    }
+
+    /// Registers the endpoint with one session after another. Returns when it must not be registered any more.
+    async fn keep(&mut self, claim: &mut Option<Claim>) -> ControlFlow<(), Infallible> {
+        loop {
+            let session = match self.session_source.handle(&self.client).await {
+                Ok(session) => session,
+                Err(error) => {
+                    self.back_off(error).await?;
+                    continue;
+                }
+            };
+            let former_leases = self
+                .lost_sessions
+                .iter()
+                .map(|lost| lost.validity().lease())
+                .collect();
+            let new = Claim::new(
+                self.client.clone(),
+                self.subject.clone(),
+                session.clone(),
+                former_leases,
+            );
+            let lost = tokio::select! {
+                biased;
+                loss = session.validity().lost() => Some(loss),
+                _ = self.hold(claim.insert(new)) => None,
+            };
+            let loss = match lost {
+                Some(loss) => loss,
+                // The client was closed, and the key stays until the lease ends. Or the first write has failed, and its
+                // caller drops the registration.
+                None => session.validity().lost().await,
+            };
+            *claim = None;
+            self.publish(RegistrationState::Lost(loss));
+            if lost.is_none() || session.is_closed() {
+                return ControlFlow::Break(());
+            }
+            tracing::warn!(key = ?self.key(), %loss, "the session of a registration was lost; registering again");
+            self.loss = Some(loss);
+            self.lost_sessions.push(session);
+        }
+    }
+
+    /// Keeps the claim in step with the verdict. Returns if the first write has failed or the client was closed.
+    async fn hold(&mut self, claim: &mut Claim) -> ControlFlow<(), Infallible> {
+        loop {
+            match self.step(claim).await {
+                Ok(()) => (self.failures, self.warned) = (0, false),
+                Err(error) => self.back_off(error).await?,
+            }
+        }
+    }
+
+    /// Stores the current verdict, and waits until it or the keys change.
+    async fn step(&mut self, claim: &mut Claim) -> Result<()> {
+        let verdict = self.verdicts.borrow_and_update().clone();
+        let goal = match &verdict {
+            Verdict::Healthy => Goal::Healthy,
+            Verdict::Failing(failure) => Goal::Failing(failure),
+        };
+        let before = *self.states.borrow();
+        let state = match claim.settle(goal).await? {
+            Hold::Key(_) if matches!(before, RegistrationState::Registered { .. }) => before,
+            Hold::Key(kv) => RegistrationState::Registered {
+                revision: kv.mod_revision,
+                after: self.loss.take(),
+            },
+            Hold::None => RegistrationState::Failing,
+            Hold::Vanished | Hold::Removed => RegistrationState::Removed,
+        };
+        if self.publish(state) {
+            self.log(before, state, &verdict);
+        }
+        self.lost_sessions.clear();
+        if let Some((first, _)) = self.first.take() {
+            let _ = first.send(Ok(()));
+        }
+        tokio::select! {
+            Ok(()) = self.verdicts.changed() => Ok(()),
+            changed = claim.changed() => changed,
+        }
+    }
+
+    /// Waits before the next attempt, or breaks if there must be none.
+    async fn back_off(&mut self, error: Error) -> ControlFlow<()> {
+        let transient = is_transient(&error);
+        // The first write is repeated only after an unknown outcome; the channel has retried the other failures.
+        let repeats =
+            |deadline| transient && error.outcome == Outcome::Unknown && Instant::now() < deadline;
+        if let Some((first, _)) = self.first.take_if(|(_, deadline)| !repeats(*deadline)) {
+            let _ = first.send(Err(error));
+            return ControlFlow::Break(());
+        }
+        if error.kind == Kind::Closed {
+            return ControlFlow::Break(());
+        }
+        if transient || self.warned || error.kind == Kind::LeaseNotFound {
+            tracing::debug!(key = ?self.key(), %error, "could not update a registration; retrying");
+        } else {
+            self.warned = true;
+            tracing::warn!(key = ?self.key(), %error, "the server refused to update a registration; retrying");
+        }
+        self.failures = self.failures.saturating_add(1);
+        sleep(ATTEMPTS.after(self.failures)).await;
+        ControlFlow::Continue(())
+    }
+
+    /// Returns whether the state has changed.
+    fn publish(&self, state: RegistrationState) -> bool {
+        self.states
+            .send_if_modified(|current| std::mem::replace(current, state) != state)
+    }
+
+    fn log(&self, before: RegistrationState, state: RegistrationState, verdict: &Verdict) {
+        let key = self.key();
+        match (before, state, verdict) {
+            (_, RegistrationState::Removed, _) => {
+                tracing::warn!(?key, "another client has removed a registration")
+            }
+            (_, _, Verdict::Failing(failure)) => {
+                tracing::warn!(?key, reason = ?failure.reason, "an endpoint is not registered while its check fails");
+            }
+            (RegistrationState::Failing, ..) => {
+                tracing::info!(?key, "an endpoint is registered because its check passes")
+            }
+            _ => {}
+        }
+    }
+
+    fn key(&self) -> Bytes {
+        entry::key(&self.subject.service, &self.subject.endpoint.address)
+    }
+}
