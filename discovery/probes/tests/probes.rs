@@ -1,0 +1,314 @@
+//! Each kind of probe against servers that are healthy, sick, or of another kind.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, Response};
+use keystead_client::Tls;
+use keystead_probes::Probe;
+use keystead_proto::health::HealthCheckRequest;
+use prost::Message;
+use tempfile::NamedTempFile;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::crypto::aws_lc_rs::default_provider;
+use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
+
+const LIMIT: Duration = Duration::from_secs(90);
+const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+
+trait Socket: AsyncRead + AsyncWrite + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
+
+/// Serves one connection.
+async fn server<F>(serve: impl FnOnce(TcpStream) -> F + Send + 'static) -> SocketAddr
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("it is bound");
+    tokio::spawn(async move { serve(listener.accept().await.expect("a connection").0).await });
+    address
+}
+
+/// Returns the reason without the URL before it, or "passed".
+async fn outcome(url: &str, tls: &Tls) -> String {
+    let probe = Probe::with_tls(url, tls).expect("the URL is valid");
+    match timeout(LIMIT, probe.run()).await.expect("the probe ends") {
+        Ok(()) => "passed".to_owned(),
+        Err(reason) => reason.split_once(": ").expect("a URL").1.to_owned(),
+    }
+}
+
+async fn plain(url: String) -> String {
+    outcome(&url, &Tls::default()).await
+}
+
+async fn read_request(socket: &mut impl Socket) -> String {
+    let mut request = Vec::new();
+    while !request.ends_with(b"\r\n\r\n") {
+        request.push(socket.read_u8().await.expect("a whole request"));
+    }
+    String::from_utf8(request).expect("it is text")
+}
+
+/// Sends `answer` after the client's first bytes, and stays until the client leaves.
+async fn reply(mut socket: impl Socket, answer: String) {
+    let _ = socket.read(&mut [0; 4096]).await;
+    let _ = socket.write_all(answer.as_bytes()).await;
+    let _ = socket.read_to_end(&mut Vec::new()).await;
+}
+
+/// A health service. The name of the service says how it answers.
+async fn health_service(socket: impl Socket) -> Result<(), h2::Error> {
+    let mut connection = h2::server::handshake(socket).await?;
+    while let Some(call) = connection.accept().await {
+        let (request, mut respond) = call?;
+        assert_eq!(request.uri().path(), "/grpc.health.v1.Health/Check");
+        tokio::spawn(async move {
+            let message = request.into_body().data().await.expect("a message")?;
+            let asked = HealthCheckRequest::decode(&message[5..]).expect("a request");
+            let head = Response::builder().header("content-type", "application/grpc");
+            let body = match asked.service.as_str() {
+                "" | "shop.Cart" => vec![0, 0, 0, 0, 2, 8, 1],
+                "stopping" => vec![0, 0, 0, 0, 2, 8, 2],
+                "unset" => vec![0; 5],
+                "empty" => Vec::new(),
+                "long" => vec![0; 1 << 20],
+                code => {
+                    let head = head.header("grpc-status", code);
+                    let head = head.header("grpc-message", "no%20database").body(());
+                    return respond.send_response(head.expect("valid"), true).map(drop);
+                }
+            };
+            let mut stream = respond.send_response(head.body(()).expect("valid"), false)?;
+            stream.send_data(Bytes::from(body), false)?;
+            let mut trailers = HeaderMap::new();
+            trailers.insert("grpc-status", 0.into());
+            stream.send_trailers(trailers)
+        });
+    }
+    Ok(())
+}
+
+/// Returns the TLS of a server at 127.0.0.1, and the file with its certificate.
+fn certified(protocol: &str) -> (TlsAcceptor, NamedTempFile) {
+    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a name");
+    let file = NamedTempFile::new().expect("a file");
+    std::fs::write(&file, issued.cert.pem()).expect("it is writable");
+    let key = PrivatePkcs8KeyDer::from(issued.signing_key.serialize_der());
+    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("the provider has them")
+        .with_no_client_auth()
+        .with_single_cert(vec![issued.cert.der().clone()], key.into())
+        .expect("the key fits");
+    config.alpn_protocols = vec![protocol.into()];
+    (TlsAcceptor::from(Arc::new(config)), file)
+}
+
+fn trusting(file: &NamedTempFile) -> Tls {
+    Tls {
+        ca: Some(file.path().to_owned()),
+        ..Tls::default()
+    }
+}
+
+#[test]
+fn an_invalid_url_is_refused_with_its_cause() {
+    for (url, cause) in [
+        ("", "must begin with http://"),
+        ("localhost:8080/health", "must begin with http://"),
+        ("udp://localhost:53", "must begin with http://"),
+        ("http://:8080/health", "needs a host"),
+        ("tcp://::1:80", "needs a host"),
+        ("tcp://fd00::1:80", "needs a host"),
+        ("tcp://localhost", "needs a port"),
+        ("grpc://localhost/shop.Cart", "needs a port"),
+        ("http://localhost:80800/", "needs a port"),
+        ("http://localhost:$PORT/", "needs a port"),
+        ("http://localhost:/", "needs a port"),
+        ("http://localhost:0/", "needs a port"),
+        ("http://localhost/a b", "is not valid"),
+        ("http://local\r\nhost/", "is not valid"),
+        ("tcp://localhost:80/health", "cannot have a path"),
+        ("grpc://localhost:80?service=a", "cannot have a query"),
+        ("grpc://me:secret@localhost:80", "cannot have a user"),
+    ] {
+        let error = Probe::new(url).expect_err(url).to_string();
+        assert!(error.contains(cause), "{url}: {error}");
+    }
+    for url in ["HTTP://localhost", "tcp://[::1]:80/", "http://a_b?x#y"] {
+        Probe::new(url).expect(url);
+    }
+}
+
+#[test]
+fn tls_options_that_cannot_work_are_refused() {
+    let empty = NamedTempFile::new().expect("a file");
+    for (url, cause) in [
+        ("http://localhost", "https:// or grpcs://"),
+        ("https://localhost", "contains no certificate"),
+    ] {
+        let error = Probe::with_tls(url, &trusting(&empty)).expect_err(url);
+        assert!(error.to_string().contains(cause), "{url}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn a_port_passes_while_it_listens() {
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let address = socket.local_addr().expect("it is bound");
+    for scheme in ["tcp", "http", "grpc"] {
+        let refused = plain(format!("{scheme}://{address}")).await;
+        assert_eq!(refused, "connection refused");
+    }
+    let _listener = socket.listen(1).expect("it is bound");
+    assert_eq!(plain(format!("tcp://{address}")).await, "passed");
+}
+
+#[tokio::test]
+async fn the_http_status_decides_and_the_body_explains() {
+    let answer = |status: &str, body: &str| {
+        let length = body.len();
+        format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{body}")
+    };
+    let shortened = format!("status 599: {}...", "ä".repeat(200));
+    for (answer, expected) in [
+        (answer("200 OK", "fine"), "passed"),
+        (answer("302 Found", ""), "passed"),
+        (answer("200 OK", &"x".repeat(1 << 20)), "passed"),
+        (format!("HTTP/1.1 103 Early Hints\r\n\r\n{OK}"), "passed"),
+        // These bodies never end.
+        ("HTTP/1.0 200 OK\r\n\r\n".to_owned(), "passed"),
+        (
+            "HTTP/1.0 500 X\r\n\r\n".to_owned(),
+            "status 500 Internal Server Error",
+        ),
+        (answer("404 X", "\n<html>"), "status 404 Not Found"),
+        (
+            answer("503 X", "no\r\n\x1b database\n"),
+            "status 503 Service Unavailable: no database",
+        ),
+        (answer("599 X", &"ä".repeat(300)), &shortened),
+        (
+            "HTTP/1.1 103 Early Hints\r\n\r\n".repeat(20_000),
+            "the answer is longer than 256 KiB",
+        ),
+    ] {
+        let address = server(|socket| reply(socket, answer)).await;
+        assert_eq!(plain(format!("http://{address}")).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn the_password_and_the_query_reach_the_server_but_not_the_reason() {
+    let (sender, request) = oneshot::channel();
+    let address = server(async |mut socket| sender.send(read_request(&mut socket).await)).await;
+    let probe = Probe::new(&format!("http://me:p%40ss@{address}/health?token=1#top"));
+    let reason = timeout(LIMIT, probe.expect("it is valid").run()).await;
+    let closed = "the server closed the connection before it answered";
+    assert_eq!(
+        reason,
+        Ok(Err(format!("http://{address}/health: {closed}")))
+    );
+    let request = request.await.expect("the server has read it");
+    let start = format!("GET /health?token=1 HTTP/1.1\r\nHost: {address}\r\n");
+    assert!(request.starts_with(&start), "{request}");
+    assert!(request.contains("Authorization: Basic bWU6cEBzcw==\r\n"));
+}
+
+#[tokio::test]
+async fn only_a_serving_grpc_service_passes() {
+    let not_grpc = "the answer is not valid gRPC; the port may need another scheme";
+    for (service, expected) in [
+        ("", "passed"),
+        ("/shop.Cart", "passed"),
+        ("/stopping", "status NOT_SERVING"),
+        ("/unset", "status UNKNOWN"),
+        ("/5", "the server does not know this service"),
+        ("/12", "the server lacks gRPC's health service"),
+        ("/14", "gRPC error Unavailable: no database"),
+        ("/empty", not_grpc),
+        ("/long", not_grpc),
+    ] {
+        let address = server(health_service).await;
+        assert_eq!(plain(format!("grpc://{address}{service}")).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_server_of_another_protocol_fails() {
+    let (_, file) = certified("h2");
+    for (scheme, answer, cause) in [
+        ("http", "SSH-2.0-OpenSSH\r\n", "not valid HTTP/1"),
+        ("grpc", OK, "not valid gRPC"),
+        ("https", OK, "plain text"),
+    ] {
+        let address = server(move |socket| reply(socket, answer.to_owned())).await;
+        let url = format!("{scheme}://{address}");
+        let reason = match scheme {
+            "https" => outcome(&url, &trusting(&file)).await,
+            _ => plain(url).await,
+        };
+        assert!(reason.contains(cause), "{scheme}: {reason}");
+    }
+}
+
+#[tokio::test]
+async fn tls_passes_only_with_the_right_authority_and_name() {
+    for (scheme, protocol) in [("https", "http/1.1"), ("grpcs", "h2")] {
+        let (acceptor, own) = certified(protocol);
+        let (_, other) = certified(protocol);
+        let renamed = Tls {
+            server_name: Some("api.test".to_owned()),
+            ..trusting(&own)
+        };
+        let unverified = Tls {
+            dangerously_skip_verify: true,
+            ..Tls::default()
+        };
+        for (tls, expected) in [
+            (trusting(&own), "passed"),
+            (unverified, "passed"),
+            (trusting(&other), "the TLS handshake failed: "),
+            (renamed, "is not valid for name \"api.test\""),
+        ] {
+            let acceptor = acceptor.clone();
+            let address = server(async move |socket| match acceptor.accept(socket).await {
+                Ok(socket) if scheme == "https" => reply(socket, OK.to_owned()).await,
+                Ok(socket) => drop(health_service(socket).await),
+                Err(_) => {}
+            });
+            let outcome = outcome(&format!("{scheme}://{}", address.await), &tls).await;
+            assert!(outcome.contains(expected), "{scheme}: {outcome}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_cancelled_probe_closes_its_connection() {
+    for scheme in ["http", "grpc"] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("it is bound");
+        let probe = Probe::new(&format!("{scheme}://{address}")).expect("it is valid");
+        let asked = async {
+            let (mut socket, _) = listener.accept().await.expect("a connection");
+            socket.read_u8().await.expect("a request");
+            socket
+        };
+        let mut socket = tokio::select! {
+            socket = asked => socket,
+            outcome = probe.run() => panic!("a silent server has answered: {outcome:?}"),
+        };
+        let closed = timeout(LIMIT, socket.read_to_end(&mut Vec::new())).await;
+        assert!(closed.is_ok(), "{scheme}");
+    }
+}
