@@ -12,7 +12,7 @@
 //! - `discovery`: members that find each other through DNS or another cluster.
 //! - `mishaps`: single faults at critical moments.
 //! - `power`: power cuts, disk errors and damaged files.
-//! - `shell`: locks and jobs from the shell, and servers that do not run.
+//! - `shell`: locks, jobs and services from the shell, and servers that do not run.
 //! - `space`: a full disk.
 //! - `tls`: servers with certificates.
 //! - `upgrade`: members of older and newer releases.

@@ -1,12 +1,26 @@
 //! A program that a command runs, and the signals that ask this program to stop.
 
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Command, ExitStatus};
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::fs::{Access, access};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 
 use crate::command_error::{CommandError, Exit, Result};
+
+/// The shell's exit code for a program that it cannot start.
+pub const CANNOT_START: u8 = 126;
+
+/// The shell's exit code for a program that it does not find.
+const NOT_FOUND: u8 = 127;
+
+/// Where the C library looks for a program if PATH is not set.
+const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
 /// The signals that ask this program to stop: SIGINT and SIGTERM.
 pub struct StopSignals {
@@ -35,16 +49,28 @@ impl StopSignals {
 
     /// Waits for the next signal.
     pub async fn next(&mut self) {
+        self.next_signal().await;
+    }
+
+    /// Waits for the next signal, and returns it.
+    pub async fn next_signal(&mut self) -> Signal {
         tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => Signal::INT,
+            _ = self.terminate.recv() => Signal::TERM,
         }
+    }
+
+    /// Waits for the next SIGINT, and ignores SIGTERM meanwhile.
+    pub async fn interrupted(&mut self) {
+        while self.next_signal().await != Signal::INT {}
     }
 }
 
 /// A running program.
 pub struct RunningProgram {
-    child: Child,
+    pid: Pid,
+    /// `None` until the program has been reaped.
+    status: Option<ExitStatus>,
     /// Notified when any child process ends.
     children: Signals,
 }
@@ -63,7 +89,11 @@ impl RunningProgram {
             let message = format!("exec: {:?}: {error}", command.get_program());
             CommandError::new(Exit::Error, message)
         })?;
-        Ok(RunningProgram { child, children })
+        Ok(RunningProgram {
+            pid: Pid::from_child(&child),
+            status: None,
+            children,
+        })
     }
 
     /// Waits until the program has ended, and passes SIGTERM on to it.
@@ -88,19 +118,37 @@ impl RunningProgram {
     /// The system cannot tell how it ended.
     pub async fn ended(&mut self) -> Result<ExitStatus> {
         loop {
-            if let Some(status) = self.child.try_wait()? {
+            if let Some(status) = self.status {
                 return Ok(status);
             }
-            self.children.recv().await;
+            // Reap every child: the first process of a container inherits all orphans.
+            match wait(WaitOptions::NOHANG).map_err(io::Error::from)? {
+                Some((pid, status)) if pid == self.pid => {
+                    self.status = Some(ExitStatus::from_raw(status.as_raw()))
+                }
+                Some(_) => {}
+                None => _ = self.children.recv().await,
+            }
         }
     }
 
-    /// Sends a signal to the program. It has not been reaped yet, so its process id cannot belong to another one.
+    /// How the program ended, once [`RunningProgram::ended`] has returned that.
+    pub fn status(&self) -> Option<ExitStatus> {
+        self.status
+    }
+
+    /// Sends a signal to the program. Once it has been reaped, its process id may belong to another one.
     pub fn send(&self, signal: Signal) {
-        if let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) {
-            // This fails if the program has already ended.
-            let _ = kill_process(pid, signal);
+        if self.status.is_none() {
+            // This fails if the program has changed its user.
+            let _ = kill_process(self.pid, signal);
         }
+    }
+
+    /// Sends a signal to the process group that the program leads. The group keeps its id while it has a member.
+    pub fn send_to_group(&self, signal: Signal) {
+        // This fails if the group is empty.
+        let _ = kill_process_group(self.pid, signal);
     }
 }
 
@@ -123,6 +171,32 @@ fn stop_with_this_thread(command: &mut Command) {
     };
     // SAFETY: between fork and exec, `in_child` makes two system calls. It allocates nothing and takes no lock.
     unsafe { command.pre_exec(in_child) };
+}
+
+/// Checks that the program is an executable file.
+///
+/// # Errors
+/// It is missing or not executable. The exit code is a shell's.
+pub fn check_installed(program: &OsStr) -> Result<()> {
+    let path = std::env::var_os("PATH").unwrap_or_else(|| DEFAULT_PATH.into());
+    let (mut files, missing) = if program.as_bytes().contains(&b'/') {
+        (vec![PathBuf::from(program)], "no such file".to_owned())
+    } else {
+        let files = std::env::split_paths(&path).map(|directory| directory.join(program));
+        (files.collect(), format!("not found in {}", path.display()))
+    };
+    files.retain(|file| file.is_file());
+    if files
+        .iter()
+        .any(|file| access(file, Access::EXEC_OK).is_ok())
+    {
+        return Ok(());
+    }
+    let (code, message) = match files.first() {
+        Some(file) => (CANNOT_START, format!("exec: {file:?}: not executable")),
+        None => (NOT_FOUND, format!("exec: {program:?}: {missing}")),
+    };
+    Err(CommandError::new(Exit::Program(code), message))
 }
 
 /// The exit code as a shell reports it: 128 and the signal's number for a program that a signal ended.

@@ -29,6 +29,8 @@ pub enum Exit {
     Interrupted,
     /// The output could not be written.
     Io,
+    /// The service has no healthy endpoint. The number is that of EX_UNAVAILABLE.
+    NoEndpoint,
     /// The lock is held. The number is that of EX_TEMPFAIL, which says to try again later.
     NotFree,
     /// The command was called with the wrong arguments.
@@ -47,6 +49,7 @@ impl Exit {
             Exit::BadFeature => 4,
             Exit::Interrupted => 5,
             Exit::Io => 6,
+            Exit::NoEndpoint => 69,
             Exit::NotFree => 75,
             Exit::BadArgs => 128,
             Exit::Program(code) => code,

@@ -4,9 +4,9 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::abbreviations::{expand_help, with_old_abbreviations};
 use crate::command_error::Result;
 use crate::commands::alarm::Alarm;
 use crate::commands::auth::Auth;
@@ -28,7 +28,10 @@ use crate::commands::member::MemberCommand;
 use crate::commands::move_leader::MoveLeader;
 use crate::commands::once::Once;
 use crate::commands::put::Put;
+use crate::commands::register::RegisterCommand;
+use crate::commands::resolve::ResolveCommand;
 use crate::commands::role::Role;
+use crate::commands::services::Services;
 use crate::commands::snapshot::Snapshot;
 use crate::commands::txn::Txn;
 use crate::commands::user::User;
@@ -68,6 +71,9 @@ enum Command {
     Lock(Lock),
     Once(Once),
     Elect(Elect),
+    Register(RegisterCommand),
+    Resolve(ResolveCommand),
+    Services(Services),
     #[command(subcommand)]
     Member(MemberCommand),
     Endpoint(Endpoint),
@@ -103,10 +109,11 @@ pub fn definition(program: &'static str) -> clap::Command {
         let id = arg.get_id().as_str().replace('-', "_");
         arg.id(id)
     });
-    with_pflag_rules(CommandLine::command())
+    let commands = with_pflag_rules(CommandLine::command())
         .name(program)
         .bin_name(program)
-        .subcommand(serve.display_order(0))
+        .subcommand(serve.display_order(0));
+    with_old_abbreviations(commands)
 }
 
 /// Parses the arguments, which start with the program's name, and runs the command.
@@ -136,15 +143,6 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// Keeps `h` the abbreviation of `help`, although `hashkv` begins with it too. Returns true if it replaced that word.
-fn expand_help(args: &mut [OsString], error: &clap::Error) -> bool {
-    let unknown = error.get(ContextKind::InvalidSubcommand);
-    let is_ambiguous = matches!(unknown, Some(ContextValue::String(word)) if word == "h");
-    let word = args.iter_mut().find(|arg| *arg == "h");
-    let word = word.filter(|_| is_ambiguous);
-    word.map(|word| *word = "help".into()).is_some()
-}
-
 async fn run_command(program: &str, globals: GlobalOptions, command: Command) -> Result<()> {
     // These may work without a server.
     let command = match command {
@@ -169,6 +167,9 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Lock(lock) => lock.run(context).await,
         Command::Once(once) => once.run(context).await,
         Command::Elect(elect) => elect.run(context).await,
+        Command::Register(register) => register.run(context).await,
+        Command::Resolve(resolve) => resolve.run(context).await,
+        Command::Services(services) => services.run(context).await,
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,
         Command::MoveLeader(move_leader) => move_leader.run(context).await,

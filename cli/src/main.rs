@@ -2,6 +2,7 @@
 //! etcdctl. Called as `etcd`, the program is `keystead serve`; called as `etcdctl`, it prints what
 //! etcdctl prints; called as `etcdutl`, it has the commands of that tool.
 
+mod abbreviations;
 mod child;
 mod command_error;
 mod command_line;

@@ -51,6 +51,13 @@ pub fn report(line: &str) {
     anstream::eprintln!("{}", escape(line.as_bytes()));
 }
 
+/// Prints a line about a command that continues. The line names this program, because another one may share the error
+/// output, and an output that is gone does not end the command.
+pub fn notice(line: &str) {
+    let line = format!("keystead: {}\n", escape(line.as_bytes()));
+    let _ = io::stderr().write_all(line.as_bytes());
+}
+
 /// Spells out control characters and invalid UTF-8. Tabs and ends of lines stay. JSON stays valid, because it has the
 /// characters below a space only in escaped form.
 pub fn escape(bytes: &[u8]) -> String {

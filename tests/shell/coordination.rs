@@ -3,33 +3,18 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, serde_json};
-use keystead_tests::{Server, eventually};
+use keystead_client::serde_json;
+use keystead_tests::eventually;
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::{command, on_each, run, told};
-
-fn connect(server: &Server) -> Client {
-    let endpoint = format!("http://{}", server.address());
-    Client::lazy(ConnectOptions::new([endpoint])).expect("an address is an endpoint")
-}
-
-fn line(code: i32, output: &str, errors: &str) -> (i32, String, String) {
-    (code, output.to_owned(), errors.to_owned())
-}
-
-/// Waits until a program has created a file.
-async fn created(directory: &Path, name: &str) {
-    eventually(name, async || directory.join(name).exists().then_some(())).await;
-}
+use super::{command, connect, created, line, on_each, run, told};
 
 #[tokio::test]
 async fn a_held_lock_ends_the_command_with_75_for_those_who_do_not_wait() {
@@ -219,7 +204,7 @@ async fn a_job_whose_output_cannot_be_written_fails() {
 async fn a_program_is_stopped_when_its_command_is_killed() {
     on_each(async |server| {
         let script = "trap 'touch stopped; exit' TERM; echo started; for _ in $(seq 1200); do sleep 0.1; done";
-        for line in ["lock x -- sh -c", "once --every 1h x -- sh -c"] {
+        for line in ["lock x -- sh -c", "once --every 1h x -- sh -c", "register x a:1 -- sh -c"] {
             let directory = tempfile::tempdir().expect("a temporary directory");
             let mut holder = command(server, line.split(' ').chain([script]));
             let holder = holder.current_dir(&directory).stdout(Stdio::piped());

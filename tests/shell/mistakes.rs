@@ -15,6 +15,9 @@ async fn a_server_that_does_not_run_is_reported_at_once() {
         "watch k",
         "lock x -- true",
         "elect -l x",
+        "resolve x",
+        "resolve x --watch",
+        "services",
         "member list",
         "endpoint health",
     ] {

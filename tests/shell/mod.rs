@@ -4,13 +4,16 @@ mod coordination;
 mod downgrade;
 mod mistakes;
 mod names;
+mod registry;
 mod terminal;
 
 use std::ffi::OsStr;
+use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use keystead_tests::{Kind, Server, keystead};
+use keystead_client::{Client, ConnectOptions};
+use keystead_tests::{Kind, Server, eventually, keystead};
 use tokio::process::Command;
 
 /// Runs a test on a new server of each kind.
@@ -51,4 +54,18 @@ fn told(output: std::io::Result<Output>) -> (i32, String, String) {
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     let code = output.status.code().expect("no signal ended it");
     (code, text(output.stdout), text(output.stderr))
+}
+
+fn connect(server: &Server) -> Client {
+    let endpoint = format!("http://{}", server.address());
+    Client::lazy(ConnectOptions::new([endpoint])).expect("an address is an endpoint")
+}
+
+fn line(code: i32, output: &str, errors: &str) -> (i32, String, String) {
+    (code, output.to_owned(), errors.to_owned())
+}
+
+/// Waits until a program has created a file.
+async fn created(directory: &Path, name: &str) {
+    eventually(name, async || directory.join(name).exists().then_some(())).await;
 }

@@ -42,6 +42,10 @@ async fn abbreviations_keep_their_meaning_beside_newer_commands() {
         ("h", "help"),
         ("h get", "help get"),
         ("def -h", "defrag -h"),
+        ("r -h", "role -h"),
+        ("--user u u list -h", "user list -h"),
+        ("se -h", "--hex serve -h"),
+        ("serv -h", "--hex serve -h"),
     ] {
         let expected = run(&keystead(), long).await;
         assert_eq!(run(&keystead(), short).await, expected);

@@ -3,15 +3,13 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
 use keystead_client::Client;
-use rustix::fs::{Access, access};
 
-use crate::child::{RunningProgram, StopSignals, shell_code};
+use crate::child::{CANNOT_START, RunningProgram, StopSignals, check_installed, shell_code};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::duration;
@@ -19,15 +17,6 @@ use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
 use crate::program_output::ProgramOutput;
 use crate::terminal::report;
-
-/// The shell's exit code for a program that it cannot start.
-const CANNOT_START: u8 = 126;
-
-/// The shell's exit code for a program that it does not find.
-const NOT_FOUND: u8 = 127;
-
-/// Where the C library looks for a program if PATH is not set.
-const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
 /// Runs a program once in each period, on whichever host starts it first
 #[derive(Args)]
@@ -117,29 +106,6 @@ async fn say_why(client: &Client, name: &OsStr) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Checks that the program is an executable file.
-fn check_installed(program: &OsStr) -> Result<()> {
-    let path = std::env::var_os("PATH").unwrap_or_else(|| DEFAULT_PATH.into());
-    let (mut files, missing) = if program.as_bytes().contains(&b'/') {
-        (vec![PathBuf::from(program)], "no such file".to_owned())
-    } else {
-        let files = std::env::split_paths(&path).map(|directory| directory.join(program));
-        (files.collect(), format!("not found in {}", path.display()))
-    };
-    files.retain(|file| file.is_file());
-    if files
-        .iter()
-        .any(|file| access(file, Access::EXEC_OK).is_ok())
-    {
-        return Ok(());
-    }
-    let (code, message) = match files.first() {
-        Some(file) => (CANNOT_START, format!("exec: {file:?}: not executable")),
-        None => (NOT_FOUND, format!("exec: {program:?}: {missing}")),
-    };
-    Err(CommandError::new(Exit::Program(code), message))
 }
 
 /// How a program ended.

@@ -1,12 +1,12 @@
-//! The results that commands print: one variant for each kind of output that etcdctl has, and those about locks and
-//! jobs. The commands create them, and the output formats write them.
+//! The results that commands print: one variant for each kind of output that etcdctl has, and those about locks,
+//! jobs and services. The commands create them, and the output formats write them.
 
 use std::time::Duration;
 
 use keystead_client::{
-    AddedMember, Alarm, AuthStatus, ClusterVersion, DeleteResult, Event, Granted, Hash, Header,
-    JobStatus, Leases, LockQueue, Members, PutResult, RangeResult, Role, Roles, Status, TimeToLive,
-    TxnResult, User, Users,
+    AddedMember, Alarm, AuthStatus, ClusterVersion, DeleteResult, Endpoint, Event, Granted, Hash,
+    Header, JobStatus, Leases, LockQueue, Members, PutResult, RangeResult, Role, Roles, Service,
+    Status, TimeToLive, TxnResult, User, Users,
 };
 use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
@@ -134,6 +134,12 @@ pub enum Answer<'a> {
     Locks(&'a [LockQueue]),
     /// The result of `once --list`.
     Jobs(&'a [JobStatus]),
+    /// The result of `resolve`.
+    Endpoints(&'a [Endpoint]),
+    /// The result of `resolve --all`.
+    Service(&'a Service),
+    /// The result of `services`.
+    Services(&'a [Service]),
 }
 
 /// A message of a watch.

@@ -153,7 +153,7 @@ pub(super) fn jobs_json(jobs: &[JobStatus], hex: bool) -> String {
 }
 
 /// A name on one line: unprintable characters and invalid UTF-8 are escaped.
-fn text(bytes: &[u8], in_hex: bool) -> String {
+pub(super) fn text(bytes: &[u8], in_hex: bool) -> String {
     if in_hex {
         return hex(bytes);
     }
@@ -162,14 +162,14 @@ fn text(bytes: &[u8], in_hex: bool) -> String {
 }
 
 /// A name in JSON, which cannot hold invalid UTF-8.
-fn json_text(bytes: &[u8], in_hex: bool) -> String {
+pub(super) fn json_text(bytes: &[u8], in_hex: bool) -> String {
     match in_hex {
         true => hex(bytes),
         false => String::from_utf8_lossy(bytes).into_owned(),
     }
 }
 
-fn time(time: SystemTime) -> String {
+pub(super) fn time(time: SystemTime) -> String {
     DateTime::<Utc>::from(time).to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 

@@ -184,7 +184,10 @@ pub(super) fn write(
         | Answer::LeaderMoved { .. }
         | Answer::Downgrade { .. }
         | Answer::Locks(_)
-        | Answer::Jobs(_) => {
+        | Answer::Jobs(_)
+        | Answer::Endpoints(_)
+        | Answer::Service(_)
+        | Answer::Services(_) => {
             return Ok(Written::Unsupported);
         }
     }

@@ -13,7 +13,7 @@ use keystead_client::{
 use serde::Serialize;
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, coordination};
+use super::{Printer, Written, coordination, registry};
 use crate::go_format::duration;
 
 pub(super) fn write(
@@ -127,6 +127,9 @@ pub(super) fn write(
         ]),
         Answer::Locks(locks) => coordination::locks_json(locks, printer.hex),
         Answer::Jobs(jobs) => coordination::jobs_json(jobs, printer.hex),
+        Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
+        Answer::Service(service) => registry::entries_json(service),
+        Answer::Services(services) => registry::services_json(services, printer.hex),
     };
     writeln!(out, "{}", as_go_escapes(&text))?;
     Ok(Written::Yes)

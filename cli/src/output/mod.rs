@@ -10,6 +10,7 @@ mod fields;
 mod json;
 mod member_tables;
 mod protobuf;
+mod registry;
 mod simple;
 mod table;
 

@@ -11,7 +11,7 @@ use keystead_client::{
 };
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, coordination, member_tables, table};
+use super::{Printer, Written, coordination, member_tables, registry, table};
 use crate::go_format::{duration, hex, quote};
 use crate::terminal::{Output, escape};
 
@@ -62,13 +62,16 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
             members.header.cluster_id
         )?,
         Answer::Health(endpoints) => health(out, printer, endpoints)?,
-        Answer::Locks([]) => {}
+        Answer::Locks([]) | Answer::Services([]) => {}
+        Answer::Service(service) if service.healthy.is_empty() && service.failing.is_empty() => {}
         Answer::Members(_)
         | Answer::Statuses(_)
         | Answer::Hashes(_)
         | Answer::FileStatus(_)
         | Answer::FileHash(_)
         | Answer::Locks(_)
+        | Answer::Service(_)
+        | Answer::Services(_)
             if printer.is_interactive() =>
         {
             return table::write(out, printer, answer);
@@ -85,6 +88,9 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         )?,
         Answer::Locks(locks) => lines(out, &coordination::lock_rows(locks, printer.hex))?,
         Answer::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
+        Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
+        Answer::Service(service) => registry::entry_lines(out, service)?,
+        Answer::Services(services) => registry::service_lines(out, services, printer.hex)?,
         Answer::LeaderMoved { from, to, .. } => {
             writeln!(out, "Leadership transferred from {from:x} to {to:x}")?
         }

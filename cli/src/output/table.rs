@@ -1,5 +1,5 @@
-//! The output format `table`, for results about members, locks and jobs. In a pipe it looks like etcdctl's. On a
-//! terminal that is too narrow for the table, each row becomes a block of lines, because wrapped
+//! The output format `table`, for results about members, locks, jobs and services. In a pipe it looks like etcdctl's.
+//! On a terminal that is too narrow for the table, each row becomes a block of lines, because wrapped
 //! cells cannot be copied.
 
 use std::io::{self, Write};
@@ -11,7 +11,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::answer::Answer;
 use super::member_tables::{self, Table};
-use super::{Printer, Written, coordination};
+use super::{Printer, Written, coordination, registry};
 use crate::terminal::{Output, escape};
 
 /// Wider cells are wrapped at spaces.
@@ -27,6 +27,9 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::FileHash(hash) => member_tables::file_hash(hash),
         Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),
         Answer::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
+        Answer::Endpoints(endpoints) => registry::endpoint_rows(endpoints),
+        Answer::Service(service) => registry::entry_rows(service),
+        Answer::Services(services) => registry::service_rows(services, printer.hex),
         _ => return Ok(Written::Unsupported),
     };
     if printer.terminal {
@@ -57,8 +60,11 @@ fn for_terminal(out: &mut impl Write, printer: &Printer, mut table: Table) -> io
     drawn.set_header(head.map(|name| Cell::new(name).add_attribute(Attribute::Bold)));
     for row in table.rows {
         drawn.add_row(row.into_iter().map(|text| match text.as_str() {
-            "true" | "started" | "held" | "succeeded" => Cell::new(text).fg(Color::Green),
+            "true" | "started" | "held" | "succeeded" | "healthy" => {
+                Cell::new(text).fg(Color::Green)
+            }
             "unstarted" | "waiting" | "running" => Cell::new(text).fg(Color::Yellow),
+            "failing" => Cell::new(text).fg(Color::Red),
             _ => Cell::new(text),
         }));
     }

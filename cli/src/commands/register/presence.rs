@@ -1,0 +1,166 @@
+//! The address of `register` in the registry: registers it as soon as the cluster answers, reports each change of its
+//! state on the error output, and takes it out again.
+
+use std::time::Duration;
+
+use keystead_client::{Check, Client, Error, Kind, Register, Registration, RegistrationState};
+use tokio::time::{Instant, sleep};
+use tracing::Level;
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::prelude::*;
+
+use crate::command_error::CommandError;
+use crate::go_format;
+use crate::terminal::notice;
+
+/// The pause between attempts at the first registration. The client itself makes the later ones.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// An address that should be in the registry. Every method is safe to cancel.
+pub(super) struct Presence {
+    client: Client,
+    register: Register,
+    check: Option<Check>,
+    /// `None` until the cluster has accepted the address, and after the withdrawal.
+    registration: Option<Registration>,
+    /// The withdrawal has failed, so ending the lease would only wait for the cluster a second time.
+    is_abandoned: bool,
+}
+
+impl Presence {
+    pub(super) fn new(client: Client, register: Register, check: Option<Check>) -> Presence {
+        Presence {
+            client,
+            register,
+            check,
+            registration: None,
+            is_abandoned: false,
+        }
+    }
+
+    /// Keeps the address registered. Returns only if the cluster refuses it.
+    pub(super) async fn keep(&mut self) -> CommandError {
+        let registration = match self.register_patiently().await {
+            Ok(registration) => self.registration.insert(registration),
+            Err(refusal) => return refusal.into(),
+        };
+        let (mut state, mut reported) = (registration.state(), String::new());
+        loop {
+            if let Some(line) = describe(&self.register, registration, state)
+                && line != reported
+            {
+                notice(&line);
+                reported = line;
+            }
+            state = match registration.changed(state).await {
+                Ok(state) => state,
+                Err(closed) => return closed.into(),
+            };
+        }
+    }
+
+    async fn register_patiently(&self) -> Result<Registration, Error> {
+        let mut reported = None;
+        loop {
+            let register = self.register.clone();
+            let registered = match self.check.clone() {
+                Some(check) => self.client.register_checked(register, check).await,
+                None => self.client.register_with(register).await,
+            };
+            let error = match registered {
+                Err(error) if !is_refusal(&error) => error,
+                decided => return decided,
+            };
+            if reported.replace(error.kind) != Some(error.kind) {
+                notice(&format!(
+                    "cannot register yet, trying again: {}",
+                    error.message
+                ));
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Withdraws the address, and waits if callers may have it. A withdrawal that fails counts as waiting.
+    pub(super) async fn drain(&mut self, wait: Duration) {
+        let state = self.registration.as_ref().map(Registration::state);
+        let began = Instant::now();
+        self.withdraw().await;
+        let left = match state {
+            None | Some(RegistrationState::Failing | RegistrationState::Removed) => Duration::ZERO,
+            _ if self.is_abandoned => wait.saturating_sub(began.elapsed()),
+            _ => wait,
+        };
+        if !left.is_zero() {
+            notice(&format!("draining for {}", go_format::duration(left)));
+            sleep(left).await;
+        }
+    }
+
+    /// Withdraws the address if that is still to do, and ends the lease.
+    pub(super) async fn leave(&mut self) {
+        self.withdraw().await;
+        if !self.is_abandoned {
+            // A lease that cannot be revoked expires.
+            let _ = self.client.end_sessions().await;
+        }
+    }
+
+    async fn withdraw(&mut self) {
+        let Some(registration) = &self.registration else {
+            return;
+        };
+        let withdrawn = registration.withdraw().await;
+        self.registration = None;
+        self.is_abandoned = withdrawn.is_err();
+        let address = &self.register.endpoint.address;
+        notice(&match withdrawn {
+            Ok(()) => format!("withdrew {address}"),
+            Err(error) => format!("{address} stays until its lease expires: {}", error.message),
+        });
+    }
+}
+
+/// Shows the client's warnings that carry an error, such as a refused write. The others repeat a change of the state.
+pub(super) fn show_client_errors() {
+    let has_error =
+        filter_fn(|event| *event.level() <= Level::WARN && event.fields().field("error").is_some());
+    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let lines = lines.without_time().with_ansi(false).with_filter(has_error);
+    // This fails if --debug shows the whole log already.
+    let _ = tracing_subscriber::registry().with(lines).try_init();
+}
+
+/// Whether the error needs another command line, or another user's action, and not just time.
+fn is_refusal(error: &Error) -> bool {
+    let refusals = [
+        Kind::InvalidArgument,
+        Kind::PermissionDenied,
+        Kind::TooLarge,
+        Kind::Unauthenticated,
+    ];
+    refusals.contains(&error.kind) && !error.retryable
+}
+
+/// `None` for a state that is already over.
+fn describe(
+    register: &Register,
+    registration: &Registration,
+    state: RegistrationState,
+) -> Option<String> {
+    let address = &register.endpoint.address;
+    let service = String::from_utf8_lossy(&register.service);
+    Some(match state {
+        RegistrationState::Registered { .. } => format!("registered {address} in {service}"),
+        RegistrationState::Failing => {
+            format!("{address} is failing: {}", registration.failure()?.reason)
+        }
+        RegistrationState::Lost(loss) => {
+            format!("the lease of {address} is lost, registering again: {loss}")
+        }
+        RegistrationState::Removed => {
+            format!("another client has removed {address} from {service}")
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,28 @@
+//! `services`: lists the services in the registry, with the numbers of their healthy and failing endpoints.
+
+use std::ffi::OsString;
+
+use clap::Args;
+
+use crate::command_error::Result;
+use crate::context::{Context, bytes};
+use crate::output::answer::Answer;
+
+/// Lists the services, with the numbers of their healthy and failing endpoints
+#[derive(Args)]
+#[command(after_help = "\
+Without a prefix, the command reads every key of the store.
+
+Example: keystead services services/")]
+pub struct Services {
+    /// The beginning of the services' names
+    prefix: Option<OsString>,
+}
+
+impl Services {
+    pub async fn run(self, context: Context) -> Result<()> {
+        let prefix = self.prefix.as_deref().map(bytes).unwrap_or_default();
+        let services = context.client.services(prefix).await?;
+        context.print(&Answer::Services(&services))
+    }
+}

@@ -1,0 +1,367 @@
+//! `register`, `resolve` and `services`.
+
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
+
+use keystead_client::serde_json::{self, Value, json};
+use keystead_tests::{Kind, Server, keystead};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::net::TcpListener;
+use tokio::process::{Child, ChildStderr, ChildStdout, Command};
+use tokio::time::timeout;
+
+use super::{command, connect, finish, line, on_each, run};
+
+const LIMIT: Duration = Duration::from_secs(180);
+/// The lease survives a frozen machine.
+const REGISTER: &str = "register svc/api a:1 --ttl 10m";
+/// The end of a script that runs until it is stopped, and runs its traps meanwhile.
+const SERVE: &str = "echo started; for _ in $(seq 3000); do sleep 0.1; done";
+
+/// A command that runs in a process group of its own, as a terminal's job does.
+struct Running {
+    child: Child,
+    output: Lines<BufReader<ChildStdout>>,
+    errors: Lines<BufReader<ChildStderr>>,
+}
+
+impl Running {
+    fn start(command: &mut Command) -> Running {
+        let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.process_group(0).spawn().expect("it starts");
+        Running {
+            output: BufReader::new(child.stdout.take().expect("it is piped")).lines(),
+            errors: BufReader::new(child.stderr.take().expect("it is piped")).lines(),
+            child,
+        }
+    }
+
+    fn pid(&self) -> Pid {
+        let id = self.child.id().expect("it runs");
+        Pid::from_raw(id as i32).expect("it is positive")
+    }
+
+    fn send(&self, signal: Signal) {
+        kill_process(self.pid(), signal).expect("it runs");
+    }
+
+    fn press_ctrl_c(&self) {
+        kill_process_group(self.pid(), Signal::INT).expect("it runs");
+    }
+
+    async fn prints(&mut self, expected: &[&str]) {
+        for expected in expected {
+            assert_eq!(
+                next_line(&mut self.output).await.as_deref(),
+                Some(*expected)
+            );
+        }
+    }
+
+    /// Reads the error output up to a line with these words.
+    async fn reports(&mut self, words: &str) {
+        while !next_line(&mut self.errors)
+            .await
+            .expect(words)
+            .contains(words)
+        {}
+    }
+
+    async fn code(&mut self) -> Option<i32> {
+        let status = timeout(LIMIT, self.child.wait()).await.expect("it ends");
+        status.expect("it has a status").code()
+    }
+}
+
+async fn next_line(lines: &mut Lines<BufReader<impl AsyncRead + Unpin>>) -> Option<String> {
+    let line = timeout(LIMIT, lines.next_line()).await;
+    line.expect("a line in time").expect("it is text")
+}
+
+/// `register` with a shell script as its program. In the script, `$0` is `keystead`.
+fn register(server: &Server, options: &str, script: &str) -> Command {
+    let line = format!("{REGISTER} {options} -- sh -c");
+    let mut register = command(server, line.split_whitespace());
+    register.arg(script).arg(keystead());
+    register
+}
+
+async fn json_of(server: &Server, line: &str) -> Value {
+    let (_, output, errors) = run(server, &format!("{line} -w json")).await;
+    serde_json::from_str(&output).expect(&errors)
+}
+
+/// Starts an HTTP server that answers with `status`, and returns its URL.
+async fn health_page(status: Arc<AtomicU16>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("it is bound");
+    tokio::spawn(async move {
+        while let Ok((mut socket, _)) = listener.accept().await {
+            let _ = socket.read(&mut [0; 4096]).await;
+            let status = status.load(Ordering::Relaxed);
+            let answer = format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
+            let _ = socket.write_all(answer.as_bytes()).await;
+        }
+    });
+    format!("http://{address}/health")
+}
+
+#[tokio::test]
+async fn an_address_follows_its_check_and_the_reason_can_be_read() {
+    on_each(async |server| {
+        let status = Arc::new(AtomicU16::new(503));
+        let url = health_page(status.clone()).await;
+        let reason = format!("{url}: status 503 Service Unavailable");
+        let mut watch = Running::start(&mut command(server, ["resolve", "svc/api", "--watch"]));
+        watch.prints(&[""]).await;
+        let options = r#"--metadata {"zone":"a"} --check-interval 50ms --check-timeout 2m"#;
+        let options = format!("{REGISTER} {options} --check {url}");
+        let mut register = Running::start(&mut command(server, options.split(' ')));
+        register.reports(&format!("a:1 is failing: {reason}")).await;
+
+        let (code, output, errors) = run(server, "resolve svc/api").await;
+        assert!(
+            code == 69 && output.is_empty() && errors.contains("1 failing"),
+            "{errors}"
+        );
+        let (code, output, _) = run(server, "resolve svc/api --all").await;
+        let is_explained = output.starts_with("a:1, failing, ") && output.trim().ends_with(&reason);
+        assert!(code == 69 && is_explained, "{output}");
+        let counted = line(0, "svc/api, 0 healthy, 1 failing\n", "");
+        assert_eq!(run(server, "services").await, counted);
+
+        status.store(200, Ordering::Relaxed);
+        register.reports("registered a:1 in svc/api").await;
+        watch.prints(&["a:1", ""]).await;
+        let endpoints = json!([{"address": "a:1", "metadata": {"zone": "a"}}]);
+        assert_eq!(json_of(server, "resolve svc/api").await, endpoints);
+
+        status.store(503, Ordering::Relaxed);
+        watch.prints(&[""]).await;
+        let all = json_of(server, "resolve svc/api --all").await;
+        assert_eq!(all[0]["reason"], reason);
+        assert_eq!(all[0]["pid"], register.pid().as_raw_pid());
+
+        for running in [&mut register, &mut watch] {
+            running.send(Signal::TERM);
+            assert_eq!(running.code().await, Some(0));
+        }
+        assert_eq!(run(server, "services").await, line(0, "", ""));
+        assert_eq!(
+            run(server, "lease list").await,
+            line(0, "found 0 leases\n", "")
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_service_is_resolved_without_those_below_it() {
+    on_each(async |server| {
+        let client = connect(server);
+        for (key, address) in [
+            ("svc/api/a:1", "a:1"),
+            ("svc/api/a:1#2a", "a:1"),
+            ("svc/api/named-in-go", "two\nlines"),
+            ("svc/api/admin/b:1", "b:1"),
+            ("other/c:1", "c:1"),
+        ] {
+            let value = json!({"Op": 0, "Addr": address}).to_string();
+            client.put(key, value).await.expect("a write");
+        }
+        client.put("svc/api/setting", "1").await.expect("a write");
+        for (arguments, expected) in [
+            ("resolve svc/api", "a:1\ntwo\\nlines\n"),
+            ("resolve svc --nested", "a:1\nb:1\ntwo\\nlines\n"),
+            ("resolve other --all", "c:1, healthy\n"),
+            (
+                "services svc/",
+                "svc/api, 2 healthy, 0 failing\nsvc/api/admin, 1 healthy, 0 failing\n",
+            ),
+        ] {
+            assert_eq!(run(server, arguments).await, line(0, expected, ""));
+        }
+        let counted = json!([{"name": "other", "healthy": 1, "failing": 0}]);
+        assert_eq!(json_of(server, "services o").await, counted);
+        let (code, output, errors) = run(server, "resolve svc/api/ -w json").await;
+        assert!(
+            code == 69 && output == "[]\n" && errors.contains("slash"),
+            "{errors}"
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_program_is_stopped_after_the_drain_and_decides_the_exit_code() {
+    on_each(async |server| {
+        let script = format!(r#"trap 'exec "$0" resolve svc/api' TERM; {SERVE}"#);
+        let mut running = Running::start(&mut register(server, "--drain 300ms", &script));
+        running.prints(&["started"]).await;
+        running.reports("registered").await;
+        let began = std::time::Instant::now();
+        running.send(Signal::TERM);
+        assert_eq!(running.code().await, Some(69));
+        assert!(began.elapsed() >= Duration::from_millis(300));
+
+        for (end, expected) in [("exit 0", 0), ("exit 3", 3), ("kill -9 $$", 128 + 9)] {
+            let script = format!(r#"until "$0" resolve svc/api; do sleep 0.1; done; {end}"#);
+            let (code, output, _) = finish(&mut register(server, "--drain 1h", &script)).await;
+            assert_eq!((code, output.as_str()), (expected, "a:1\n"));
+            assert_eq!(run(server, "services").await, line(0, "", ""));
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn ctrl_c_reaches_the_program_only_after_the_drain_and_other_signals_at_once() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    let script = format!("trap 'echo reloaded' USR1; trap 'exit 7' INT; {SERVE}");
+    let mut running = Running::start(&mut register(&server, "--drain 1h", &script));
+    running.prints(&["started"]).await;
+    running.reports("registered").await;
+    running.press_ctrl_c();
+    running.reports("draining for 1h").await;
+    assert_eq!(run(&server, "resolve svc/api").await.0, 69);
+    running.send(Signal::TERM);
+    running.send(Signal::USR1);
+    running.prints(&["reloaded"]).await;
+    running.press_ctrl_c();
+    assert_eq!(running.code().await, Some(7));
+}
+
+#[tokio::test]
+async fn a_suspended_script_is_stopped_together_with_its_server() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    let script = "sleep 600 & echo $$; wait";
+    let mut running = Running::start(&mut register(&server, "--drain 0", script));
+    let pid = next_line(&mut running.output).await.expect("a line");
+    let pid = Pid::from_raw(pid.parse().expect("a number")).expect("it is positive");
+    kill_process(pid, Signal::STOP).expect("it runs");
+    running.send(Signal::TERM);
+    assert_eq!(running.code().await, Some(128 + 15));
+    // The pipe stays open while `sleep` runs.
+    assert_eq!(next_line(&mut running.output).await, None);
+}
+
+#[tokio::test]
+async fn the_program_does_not_depend_on_the_cluster() {
+    let mut server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    server.kill();
+    let script = format!("trap 'exit 7' TERM; {SERVE}");
+    let mut command = register(&server, "--drain 0", &script);
+    let mut running = Running::start(command.env_remove("ETCDCTL_COMMAND_TIMEOUT"));
+    running.prints(&["started"]).await;
+    running.reports("cannot register yet").await;
+    server.restart().await;
+    running.reports("registered a:1").await;
+    let mut watch = Running::start(&mut super::command(
+        &server,
+        ["resolve", "svc/api", "--watch"],
+    ));
+    watch.prints(&["a:1", ""]).await;
+    server.kill();
+    running.send(Signal::TERM);
+    watch.reports("may be out of date").await;
+    running.reports("stays until its lease expires").await;
+    assert_eq!(running.code().await, Some(7));
+}
+
+#[tokio::test]
+async fn a_refused_address_stops_the_program() {
+    on_each(async |server| {
+        let (code, _, errors) =
+            finish(&mut register(server, "--ttl 2560000h", "exec sleep 600")).await;
+        assert!(
+            code == 1 && errors.contains("too large lease TTL"),
+            "{errors}"
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_watch_of_all_endpoints_prints_one_json_line_for_each_change() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    let arguments = "resolve svc/api --watch --all -w json".split(' ');
+    let mut watch = Running::start(&mut command(&server, arguments));
+    watch.prints(&["[]"]).await;
+    let failing = json!({"Op": "failing", "Address": "a:1", "Reason": "tired", "Since": 7});
+    let client = connect(&server);
+    client
+        .put("svc/api#failing/a:1#2a", failing.to_string())
+        .await
+        .expect("a write");
+    let list = next_line(&mut watch.output).await.expect("a line");
+    let list: Value = serde_json::from_str(&list).expect("it is JSON");
+    assert_eq!(list[0]["reason"], "tired");
+    assert_eq!(list[0]["failing_since"], "1970-01-01T00:00:07Z");
+}
+
+#[tokio::test]
+async fn a_mistaken_registration_is_explained_and_starts_nothing() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    for (arguments, expected, cause) in [
+        ("api", 1, "<ADDRESS>"),
+        ("api/ a:1", 1, "must not end with a slash"),
+        ("api ", 1, "it is empty"),
+        ("api 10.0.0.1\t:80", 1, "a space"),
+        ("api a:1 python", 128, "put `--` before it"),
+        ("api a:1 --metadata {zone:a}", 1, "expected JSON"),
+        (
+            r#"api a:1 --metadata {"weight":"3"}"#,
+            1,
+            "`weight` must be a number",
+        ),
+        (
+            r#"api a:1 --metadata {"zone":1}"#,
+            1,
+            "`zone` must be a string",
+        ),
+        ("api a:1 --ttl 0", 1, "a second or more"),
+        ("api a:1 --drain 5", 1, "missing unit"),
+        ("api a:1 --check /health", 128, "must begin with http://"),
+        ("api a:1 --check tcp://localhost", 128, "needs a port"),
+        (
+            "api a:1 --check tcp://a:1 --check tcp://a:2",
+            128,
+            "only one --check",
+        ),
+        ("api a:1 --check-interval 1s", 1, "--check <URL>"),
+        ("api a:1 --check tcp://a:1 --check-timeout 0", 1, "above 0"),
+        (
+            "api a:1 --check tcp://a:1 --failure-threshold 0",
+            1,
+            "at least 1",
+        ),
+        (
+            "api a:1 --check https://a --check-cacert no.pem",
+            128,
+            "open no.pem",
+        ),
+        ("api a:1 -- no-such-program", 127, "not found in"),
+        ("api 0.0.0.0:80 -- ./Cargo.toml", 126, "names no host"),
+    ] {
+        let (code, output, errors) =
+            run(&server, &format!("register {arguments} -- echo ran")).await;
+        let is_explained = code == expected && errors.contains(cause);
+        assert!(
+            is_explained && output.is_empty(),
+            "{arguments}: {code}, {errors}"
+        );
+    }
+}
