@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use keystead_client::bytes::Bytes;
 use keystead_client::{
-    Delete, Endpoint, Expected, KeyRange, OnGap, Order, Put, Sort, SortBy, Watch, serde_json,
+    Delete, Endpoint, Expected, KeyRange, OnGap, Order, Put, Resolve, Sort, SortBy, Watch,
+    serde_json,
 };
 
 use crate::refused::Refused;
@@ -202,6 +203,22 @@ pub fn endpoint(address: String, metadata: &str) -> Result<Endpoint> {
     Ok(Endpoint {
         address,
         metadata: metadata.map_err(|error| Refused::Value(error.to_string()))?,
+    })
+}
+
+/// What a resolver follows and prefers. Without `avoid_for` it avoids a reported address for the client's default time.
+pub fn resolve(
+    service: Bytes,
+    exact: bool,
+    zone: Option<String>,
+    avoid_for: Option<Duration>,
+) -> Result<Resolve> {
+    let resolve = Resolve::new(name(service)?);
+    Ok(Resolve {
+        exact,
+        zone,
+        avoid_for: avoid_for.unwrap_or(resolve.avoid_for),
+        ..resolve
     })
 }
 

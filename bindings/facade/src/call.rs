@@ -54,6 +54,14 @@ impl<T: Send + 'static> Call<T> {
         Call::new(async { Err(error) })
     }
 
+    /// The same call with what `convert` makes of its result. `convert` runs on the I/O thread and must not block.
+    pub fn map<U: Send + 'static>(self, convert: impl FnOnce(T) -> U + Send + 'static) -> Call<U> {
+        let Some(prepared) = self.0.take() else {
+            return Call::failed(Error::forked());
+        };
+        Call::new(prepared.into_work().map_ok(|value| convert(restore(value))))
+    }
+
     /// The same call with a time limit: after `limit` it is cancelled and fails with the error that `late` returns.
     pub(crate) fn within(
         self,

@@ -52,14 +52,9 @@ impl Connect {
                 ));
             }
         };
-        let identity = match (self.cert, self.key) {
-            (Some(certificate), Some(key)) => Some(Identity { certificate, key }),
-            (None, None) => options.tls.identity,
-            _ => return Err(Refused::Combination("cert and key must be given together")),
-        };
         options.tls = Tls {
             ca: self.ca.or(options.tls.ca),
-            identity,
+            identity: identity(self.cert, self.key)?.or(options.tls.identity),
             server_name: self.server_name.or(options.tls.server_name),
             dangerously_skip_verify: self
                 .insecure_skip_verify
@@ -94,6 +89,18 @@ pub fn call_options(
         deadline: above_zero(deadline, "deadline")?,
         requires_leader: requires_leader.unwrap_or(options.requires_leader),
     })
+}
+
+/// A client's certificate, if both of its files are given.
+pub(crate) fn identity(
+    cert: Option<PathBuf>,
+    key: Option<PathBuf>,
+) -> Result<Option<Identity>, Refused> {
+    match (cert, key) {
+        (Some(certificate), Some(key)) => Ok(Some(Identity { certificate, key })),
+        (None, None) => Ok(None),
+        _ => Err(Refused::Combination("cert and key must be given together")),
+    }
 }
 
 fn known(endpoints: Option<Vec<String>>, from_env: bool) -> Result<ConnectOptions, Refused> {

@@ -32,6 +32,7 @@ mod bell;
 mod blocking;
 mod cache;
 mod call;
+mod check;
 mod client;
 mod cluster;
 mod completions;
@@ -64,6 +65,7 @@ pub mod words;
 
 pub use cache::{Cache, CacheSubscription};
 pub use call::Call;
+pub use check::{Check, CheckOptions, CheckRunner};
 pub use client::Client;
 pub use completions::Completions;
 pub use connect::{Connect, call_options};
@@ -73,14 +75,14 @@ pub use job::JobRun;
 pub use keystead_client::bytes::Bytes;
 pub use keystead_client::{
     Access, AddedMember, Alarm, AlarmKind, Alarms, AuthStatus, CacheNotice, CacheOptions,
-    CacheView, CallOptions, Change, Compact, Compare, ConnectOptions, Credentials, Delete,
-    DeleteResult, Downgrade, Endpoint, Event, EventKind, Expected, Hash, Header, Identity,
+    CacheView, CallOptions, Change, CheckFailure, Compact, Compare, ConnectOptions, Credentials,
+    Delete, DeleteResult, Downgrade, Endpoint, Event, EventKind, Expected, Hash, Header, Identity,
     Isolation, JobResult, JobState, JobStatus, KeyRange, KeyValue, Kind as ErrorKind, Lag,
     LeaderEvent, LockClient, LockQueue, Loss, Member, Members, Notice, OnGap, OnceResult,
     Op as TxnOp, OpResult, Operand, Order, Outcome, Permission, Pick, Process, Put, PutResult,
-    Range, RangeResult, Register, RegistrationState, Relation, ResetCause, Role, Roles,
-    SavedSnapshot, Scan, SessionState, Sort, SortBy, Status, TimeToLive, Tls, Txn, TxnResult, User,
-    Users, Watch,
+    Range, RangeResult, Register, RegistrationState, RegistryEntry, Relation, ResetCause, Resolve,
+    Role, Roles, SavedSnapshot, Scan, Service, SessionState, Sort, SortBy, Status, TimeToLive, Tls,
+    Txn, TxnResult, User, Users, Watch,
 };
 pub use keystead_client::{Granted, locks, serde_json};
 pub use lock::{Guard, Lock};

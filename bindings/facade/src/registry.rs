@@ -2,12 +2,16 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{Endpoint, Loss, Pick, Register, RegistrationState};
+use keystead_client::{
+    CheckFailure, Endpoint, Loss, Pick, Register, RegistrationState, Resolve, Service,
+};
 
 use crate::call::Call;
+use crate::check::Check;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
@@ -24,9 +28,21 @@ pub struct Registration {
 impl Client {
     /// Registers an endpoint of a service.
     pub fn register(&self, register: Register) -> Call<Registration> {
+        self.start_registration(register, None)
+    }
+
+    /// Registers an endpoint for as long as `check` passes. Waits for the check's first run, which decides the first state.
+    pub fn register_checked(&self, register: Register, check: Check) -> Call<Registration> {
+        self.start_registration(register, Some(check))
+    }
+
+    fn start_registration(&self, register: Register, check: Option<Check>) -> Call<Registration> {
         let this = self.clone();
         self.call(|client| async move {
-            let registration = client.register_with(register).await?;
+            let registration = match check {
+                Some(Check(check)) => client.register_checked(register, check).await?,
+                None => client.register_with(register).await?,
+            };
             Ok(Registration {
                 _client: this,
                 key: registration.key().clone(),
@@ -35,13 +51,23 @@ impl Client {
         })
     }
 
-    /// Follows the registered endpoints of a service.
+    /// Follows the healthy endpoints of a service and of the services below it.
     pub fn resolve(&self, service: Bytes) -> Call<Resolver> {
+        self.resolve_with(Resolve::new(service))
+    }
+
+    /// Like [`Client::resolve`], with the options of [`arguments::resolve`](crate::arguments::resolve).
+    pub fn resolve_with(&self, resolve: Resolve) -> Call<Resolver> {
         self.call(|client| async move {
             Ok(Resolver(Arc::new(ProcessLocal::new(
-                client.resolve(service).await?,
+                client.resolve_with(resolve).await?,
             ))))
         })
+    }
+
+    /// Reads the services whose names begin with `prefix`, with their healthy and their failing endpoints.
+    pub fn services(&self, prefix: Bytes) -> Call<Vec<Service>> {
+        self.call(move |client| async move { client.services(prefix).await })
     }
 }
 
@@ -57,30 +83,47 @@ impl Registration {
         self.inner.get().map_or(forked, client::Registration::state)
     }
 
+    /// Why the check fails; `None` while the endpoint counts as healthy, and in a forked child. Sends nothing.
+    pub fn failure(&self) -> Option<CheckFailure> {
+        self.inner.get()?.failure()
+    }
+
     /// Waits until the state differs from `seen`.
     pub fn changed(&self, seen: RegistrationState) -> Call<RegistrationState> {
+        self.changed_as(seen, |state| state)
+    }
+
+    /// Waits until what `view` makes of the state differs from `seen`, for a language whose type does not tell all states apart.
+    pub fn changed_as<T: PartialEq + Send + 'static>(
+        &self,
+        seen: T,
+        view: fn(RegistrationState) -> T,
+    ) -> Call<T> {
         let this = self.clone();
         Call::new(async move {
-            let registration = this.inner.get().ok_or_else(Error::forked)?;
+            let registration = this.get()?;
             let mut now = registration.state();
-            while now == seen {
+            while view(now) == seen {
                 now = registration.changed(now).await?;
             }
-            Ok(now)
+            Ok(view(now))
         })
     }
 
-    /// Removes the endpoint from the registry.
+    /// Removes the endpoint from the registry and ends its check. Fails with `Closed` if it was withdrawn or drained before.
     pub fn withdraw(&self) -> Call<()> {
         let this = self.clone();
-        Call::new(async move {
-            this.inner
-                .get()
-                .ok_or_else(Error::forked)?
-                .withdraw()
-                .await?;
-            Ok(())
-        })
+        Call::new(async move { Ok(this.get()?.withdraw().await?) })
+    }
+
+    /// Like [`Registration::withdraw`], and then waits for `wait`, so that callers learn of it and finish their requests.
+    pub fn drain(&self, wait: Duration) -> Call<()> {
+        let this = self.clone();
+        Call::new(async move { Ok(this.get()?.drain(wait).await?) })
+    }
+
+    fn get(&self) -> Result<&client::Registration> {
+        self.inner.get().ok_or_else(Error::forked)
     }
 }
 
@@ -97,7 +140,7 @@ impl fmt::Debug for Registration {
 pub struct Resolver(Arc<ProcessLocal<client::Resolver>>);
 
 impl Resolver {
-    /// All registered endpoints, in the order of their keys.
+    /// All healthy endpoints, in the order of their keys.
     ///
     /// # Errors
     /// See [`client::Resolver::endpoints`].
@@ -111,6 +154,13 @@ impl Resolver {
     /// See [`Resolver::endpoints`].
     pub fn pick(&self, pick: Pick) -> Result<Option<Endpoint>> {
         Ok(self.get()?.pick(pick)?)
+    }
+
+    /// Makes `pick` avoid `address` for a while. Does nothing for an unknown address, on a closed resolver and in a forked child.
+    pub fn report_failure(&self, address: &str) {
+        if let Some(resolver) = self.0.get() {
+            resolver.report_failure(address);
+        }
     }
 
     /// Waits until the endpoints differ from `seen`.

@@ -1,8 +1,8 @@
 //! The names of states, causes and options, spelled the same in every language.
 
 use keystead_client::{
-    Access, AlarmKind, EventKind, Isolation, Loss, Outcome, Relation, ResetCause, SessionState,
-    SortBy,
+    Access, AlarmKind, EventKind, Isolation, Loss, Outcome, Pick, RegistrationState, Relation,
+    ResetCause, SessionState, SortBy,
 };
 
 use crate::refused::Refused;
@@ -93,6 +93,24 @@ words!(Access, "access":
     Access::Write => "write",
     Access::ReadWrite => "readwrite",
 );
+words!(Pick, "the way to pick":
+    Pick::RoundRobin => "round_robin",
+    Pick::Random => "random",
+    Pick::Weighted => "weighted",
+);
+
+/// The name of a registration's state.
+pub fn registration_state(state: RegistrationState) -> &'static str {
+    match state {
+        RegistrationState::Registered { .. } => "registered",
+        RegistrationState::Lost(_) => "lost",
+        RegistrationState::Failing => "failing",
+        RegistrationState::Removed => "removed",
+        RegistrationState::Withdrawn => "withdrawn",
+        // A state that a newer client adds.
+        _ => "unknown",
+    }
+}
 
 /// The name of a session's state.
 pub fn session_state(state: SessionState) -> &'static str {
