@@ -1,7 +1,9 @@
-/* Service discovery: services register their addresses, and clients find them until the service stops or dies.
+/* Service discovery: services register their addresses, and clients find them until the service stops, dies or fails its check.
  *
  * Needs a member on port 2379 or at ETCDCTL_ENDPOINTS: cc examples/c/registry.c $(pkg-config --cflags --libs keystead) && ./a.out */
 #include "example.h"
+
+#include <stdatomic.h>
 
 /* Waits until the resolver knows so many endpoints. */
 static ks_service_endpoints *wait_for(ks_resolver *resolver, size_t number) {
@@ -12,6 +14,29 @@ static ks_service_endpoints *wait_for(ks_resolver *resolver, size_t number) {
         known = next;
     }
     return known;
+}
+
+/* Runs on a thread of the library. */
+static const char *why_not_ready(void *ready) {
+    return *(atomic_bool *)ready ? NULL : "it is starting";
+}
+
+/* An address with a check is registered only while that passes. The check may also be a URL. */
+static void register_with_check(ks_client *client) {
+    static atomic_bool ready;
+    ks_check check = {.size = sizeof check, .function = why_not_ready, .user = &ready, .interval_ms = 100, .timeout_ms = 60000};
+    ks_registration *database = result_of(ks_register_checked(client, ks_text("db"), "10.0.0.3:5432", NULL, 0, &check));
+    ks_services *all = result_of(ks_service_list(client, ks_text("db")));
+    const ks_registry_entry *entry = &all->services[0].failing[0];
+    printf("%s is failing: %s\n", entry->endpoint.address, entry->failure->reason);
+    ks_free(all);
+    ready = true;
+    for (ks_endpoint_state state; (state = ks_registration_state(database)) != KS_ENDPOINT_STATE_REGISTERED;) {
+        run(ks_registration_state_changed(database, state));
+    }
+    puts("registered since its check passed");
+    run(ks_drain(database, 100)); /* a service answers its last requests meanwhile */
+    ks_free(database);
 }
 
 int main(void) {
@@ -44,6 +69,8 @@ int main(void) {
     }
     printf("registered again after it was revoked: %s\n", yes_or_no(status->loss == KS_LOSS_REVOKED));
     ks_free(status);
+
+    register_with_check(client);
 
     run(ks_withdraw(first));
     run(ks_withdraw(second));

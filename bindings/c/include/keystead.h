@@ -137,6 +137,32 @@ typedef enum ks_log_level {
 } ks_log_level;
 
 /**
+ * Whether an endpoint is registered, and why not. Later versions may add states.
+ */
+typedef enum ks_endpoint_state {
+  /**
+   * Resolvers find it.
+   */
+  KS_ENDPOINT_STATE_REGISTERED = 0,
+  /**
+   * Its session was lost. It is being registered again.
+   */
+  KS_ENDPOINT_STATE_LOST = 1,
+  /**
+   * Its check fails: see `ks_registration_failure`. It returns when the check passes.
+   */
+  KS_ENDPOINT_STATE_FAILING = 2,
+  /**
+   * Another client deleted its key.
+   */
+  KS_ENDPOINT_STATE_REMOVED = 3,
+  /**
+   * This process has withdrawn it.
+   */
+  KS_ENDPOINT_STATE_WITHDRAWN = 4,
+} ks_endpoint_state;
+
+/**
  * What a role may do with keys.
  */
 typedef enum ks_access {
@@ -615,7 +641,8 @@ typedef struct ks_observer ks_observer;
 typedef struct ks_queue ks_queue;
 
 /**
- * A registered endpoint. It is registered again by itself after its session was lost. Freeing it removes it from the registry.
+ * A registered endpoint. It is registered again by itself after its session was lost. Freeing it removes it from the registry, and waits
+ * until the function of its check has returned.
  */
 typedef struct ks_registration ks_registration;
 
@@ -1217,6 +1244,81 @@ typedef struct ks_completion {
 } ks_completion;
 
 /**
+ * Checks the program's health. Returns NULL if it is healthy, and otherwise the reason, which must stay valid until the function's next
+ * call or the `release` of its check.
+ */
+typedef const char *(*ks_check_function)(void *user);
+
+/**
+ * Receives a `user` that the library no longer needs.
+ */
+typedef void (*ks_release_function)(void *user);
+
+/**
+ * A health check, with either a `url` or a `function`. What is 0 has its default.
+ */
+typedef struct ks_check {
+  /**
+   * `sizeof(ks_check)`.
+   */
+  size_t size;
+  /**
+   * `http://` and `https://` pass with a status from 200 to 399, `tcp://HOST:PORT` if the port accepts a connection,
+   * `grpc://HOST:PORT[/SERVICE]` and `grpcs://` if gRPC's health service says SERVING.
+   */
+  const char *url;
+  /**
+   * Runs on a thread of its own. While a call hangs, every run fails by the timeout and the function is not called again.
+   */
+  ks_check_function function;
+  /**
+   * The argument of `function`. It must stay valid until `ks_free` of the registration has returned, which waits for a running function.
+   * If the registration's call fails or is cancelled, it must stay valid until `release`.
+   */
+  void *user;
+  /**
+   * Optional. Called once, on any thread, when `function` will not run again, also after an error. Not called at the process's exit.
+   */
+  ks_release_function release;
+  /**
+   * The time from the start of one run to the start of the next. By default two seconds.
+   */
+  int64_t interval_ms;
+  /**
+   * A run that takes longer has failed. By default two seconds.
+   */
+  int64_t timeout_ms;
+  /**
+   * After this many failed runs in a row the endpoint leaves the registry. By default 3.
+   */
+  int64_t failure_threshold;
+  /**
+   * After this many passed runs in a row it returns. By default 1.
+   */
+  int64_t success_threshold;
+  /**
+   * For a URL with TLS: a PEM file with the authorities for the server's certificate. By default those of the system.
+   */
+  const char *ca;
+  /**
+   * A PEM file with the client's certificate, with `key`.
+   */
+  const char *cert;
+  /**
+   * A PEM file with the key of the client's certificate.
+   */
+  const char *key;
+  /**
+   * The name expected in the server's certificate. By default the URL's host.
+   */
+  const char *server_name;
+  /**
+   * Accepts any server certificate.
+   */
+  bool insecure_skip_verify;
+} ks_check;
+
+/**
  * Whether other clients can find an endpoint.
  */
 typedef struct ks_registration_status {
@@ -1229,10 +1331,46 @@ typedef struct ks_registration_status {
    */
   int64_t revision;
   /**
-   * A `ks_loss`: why it is not registered now, or why it had to be registered again.
+   * A `ks_loss`: why it is not registered now, or why it had to be registered again. `KS_LOSS_NONE` while its check fails.
    */
   int32_t loss;
 } ks_registration_status;
+
+/**
+ * Why an endpoint is failing.
+ */
+typedef struct ks_check_failure {
+  /**
+   * What its check reported.
+   */
+  const char *reason;
+  /**
+   * When it began to count as failing, by the clock of its host: a `time_t`, in seconds since 1970.
+   */
+  int64_t since;
+} ks_check_failure;
+
+/**
+ * What a resolver follows and prefers. What is 0 has its default.
+ */
+typedef struct ks_resolve_options {
+  /**
+   * `sizeof(ks_resolve_options)`.
+   */
+  size_t size;
+  /**
+   * A pick prefers the endpoints whose metadata has this `zone`.
+   */
+  const char *zone;
+  /**
+   * How long a pick avoids an address after `ks_resolver_report_failure`. By default ten seconds.
+   */
+  int64_t avoid_for_ms;
+  /**
+   * Leaves out the services below this one, such as `api/admin` for `api`.
+   */
+  bool exact;
+} ks_resolve_options;
 
 /**
  * An endpoint of a service.
@@ -1509,7 +1647,7 @@ typedef struct ks_hash_result {
 } ks_hash_result;
 
 /**
- * A process that holds a lock, waits for one or runs a job.
+ * A process that holds a lock, waits for one, runs a job or has registered an endpoint.
  */
 typedef struct ks_process {
   /**
@@ -1525,7 +1663,7 @@ typedef struct ks_process {
    */
   uint32_t pid;
   /**
-   * When it asked for the lock or started the job, by the clock of its host: a `time_t`, in seconds since 1970.
+   * When it asked for the lock, started the job or registered the endpoint, by the clock of its host: a `time_t`, in seconds since 1970.
    */
   int64_t since;
 } ks_process;
@@ -1977,6 +2115,64 @@ typedef struct ks_permissions {
    */
   size_t len;
 } ks_permissions;
+
+/**
+ * An endpoint in the registry, healthy or failing.
+ */
+typedef struct ks_registry_entry {
+  /**
+   * Its address and metadata.
+   */
+  struct ks_service_endpoint endpoint;
+  /**
+   * NULL for a healthy endpoint.
+   */
+  const struct ks_check_failure *failure;
+  /**
+   * The process that registered it. NULL if another kind of client did.
+   */
+  const struct ks_process *process;
+} ks_registry_entry;
+
+/**
+ * The endpoints of a service. Each address appears once.
+ */
+typedef struct ks_service {
+  /**
+   * The name of the service.
+   */
+  struct ks_bytes name;
+  /**
+   * The addresses that have a healthy registration.
+   */
+  const struct ks_registry_entry *healthy;
+  /**
+   * Their number.
+   */
+  size_t healthy_len;
+  /**
+   * The addresses whose registrations are all failing.
+   */
+  const struct ks_registry_entry *failing;
+  /**
+   * Their number.
+   */
+  size_t failing_len;
+} ks_service;
+
+/**
+ * Several services.
+ */
+typedef struct ks_services {
+  /**
+   * The services, in the order of their names.
+   */
+  const struct ks_service *services;
+  /**
+   * Their number.
+   */
+  size_t len;
+} ks_services;
 
 /**
  * A snapshot that was saved.
@@ -2784,7 +2980,7 @@ ks_call *ks_dequeue(ks_client *client,
                            int64_t timeout_ms);
 
 /**
- * Registers an endpoint of a service. Result: a `ks_registration`.
+ * Registers an endpoint of a service. Several processes may register the same address. Result: a `ks_registration`.
  *
  * `metadata` is JSON, or NULL. `ttl_ms` is how long the endpoint outlives a process that was killed; 0 stands for the default.
  */
@@ -2794,6 +2990,18 @@ ks_call *ks_register(ks_client *client,
                             const char *address,
                             const char *metadata,
                             int64_t ttl_ms);
+
+/**
+ * Registers an endpoint for as long as `check` passes. The call waits for the check's first run; if that fails, the registration begins as
+ * `KS_ENDPOINT_STATE_FAILING`. Otherwise like `ks_register`.
+ */
+KS_MUST_USE
+ks_call *ks_register_checked(ks_client *client,
+                                    ks_bytes service,
+                                    const char *address,
+                                    const char *metadata,
+                                    int64_t ttl_ms,
+                                    const ks_check *check);
 
 /**
  * The key of a registration. NULL, with an error, if there is no such registration.
@@ -2814,28 +3022,74 @@ ks_call *ks_registration_changed(ks_registration *registration,
                                         const ks_registration_status *seen);
 
 /**
- * Removes an endpoint from the registry. The handle must still be freed. No result.
+ * The state of a registration, as far as this process knows. Sends nothing. `KS_ENDPOINT_STATE_LOST` if there is no such registration.
+ */
+ks_endpoint_state ks_registration_state(ks_registration *registration);
+
+/**
+ * Waits until the state differs from `seen`, a `ks_endpoint_state`. Result: an `int64_t` with the new one.
+ */
+KS_MUST_USE
+ks_call *ks_registration_state_changed(ks_registration *registration, int32_t seen);
+
+/**
+ * Why the check of a registration fails. Sends nothing. NULL without an error while the endpoint counts as healthy.
+ */
+ks_check_failure *ks_registration_failure(ks_registration *registration, ks_error **error);
+
+/**
+ * Ends a registration and its check. The address stays in the registry only if it has other registrations. The handle must still be freed. No result.
  */
 KS_MUST_USE
 ks_call *ks_withdraw(ks_registration *registration);
 
 /**
- * Follows the endpoints of a service. Result: a `ks_resolver`, which knows them.
+ * Withdraws an endpoint and then waits for `drain_ms`, so that callers learn of it and finish their requests. Keep serving until the call has
+ * ended. The handle must still be freed. No result.
+ */
+KS_MUST_USE
+ks_call *ks_drain(ks_registration *registration,
+                         int64_t drain_ms);
+
+/**
+ * Follows the healthy endpoints of a service and of the services below it. Result: a `ks_resolver`, which knows them.
  */
 KS_MUST_USE
 ks_call *ks_resolve(ks_client *client, ks_bytes service);
 
 /**
- * All endpoints of the service, from memory. NULL, with an error, if the resolver was closed or has failed.
+ * Takes options. Otherwise like `ks_resolve`.
+ */
+KS_MUST_USE
+ks_call *ks_resolve_with(ks_client *client,
+                                ks_bytes service,
+                                const ks_resolve_options *options);
+
+/**
+ * All healthy endpoints of the service, from memory. NULL, with an error, if the resolver was closed or has failed.
  */
 ks_service_endpoints *ks_resolver_endpoints(ks_resolver *resolver, ks_error **error);
 
 /**
- * One endpoint of the service, from memory: the next one, or with `random` any. NULL without an error if none is registered.
+ * One endpoint of the service, from memory: the next one, or with `random` any. It avoids reported addresses and other zones while there is a
+ * choice. NULL without an error if none is registered.
  */
 ks_service_endpoint *ks_resolver_pick(ks_resolver *resolver,
                                              bool random,
                                              ks_error **error);
+
+/**
+ * Like `ks_resolver_pick`, at random in proportion to the `weight` in the endpoints' metadata, which is 1 by default.
+ */
+ks_service_endpoint *ks_resolver_pick_weighted(ks_resolver *resolver, ks_error **error);
+
+/**
+ * Reports that an address did not answer, so that this resolver avoids it for a while. Sends nothing, and ignores an unknown address.
+ * Returns false, with an error, if an argument is wrong.
+ */
+bool ks_resolver_report_failure(ks_resolver *resolver,
+                                const char *address,
+                                ks_error **error);
 
 /**
  * Waits until the endpoints differ from `seen`, which `ks_resolver_endpoints` or this call returned; NULL stands for none. Result: a
@@ -2887,6 +3141,13 @@ bool ks_server_kill(ks_server *server, ks_error **error);
  */
 bool ks_server_restart(ks_server *server,
                        ks_error **error);
+
+/**
+ * Lists the services whose names begin with `prefix`, with their healthy and their failing endpoints. Result: a `ks_services`.
+ */
+KS_MUST_USE
+ks_call *ks_service_list(ks_client *client,
+                                ks_bytes prefix);
 
 /**
  * Grants a lease of `ttl_ms`, at least a second, and keeps it alive. Result: a `ks_session`.

@@ -2,7 +2,7 @@
 
 use std::ffi::{c_char, c_void};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use keystead_facade as facade;
 use keystead_facade::{Bytes, OpResult};
@@ -64,6 +64,12 @@ pub(crate) use answers_with_handle;
 /// An array of records.
 pub(crate) fn records<R: Record>(arena: &Arena, all: &[R]) -> *const R::C {
     arena.array(all.iter().map(|one| one.record(arena)))
+}
+
+/// A `time_t`.
+pub(crate) fn unix_time(time: SystemTime) -> i64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
 /// Where an answer comes from.
@@ -352,7 +358,7 @@ answers! {
     facade::TxnResult, facade::OnceResult, Vec<String>, Bytes,
 }
 
-/// A process that holds a lock, waits for one or runs a job.
+/// A process that holds a lock, waits for one, runs a job or has registered an endpoint.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_process {
@@ -362,7 +368,7 @@ pub struct ks_process {
     pub program: *const c_char,
     /// Its id on that host.
     pub pid: u32,
-    /// When it asked for the lock or started the job, by the clock of its host: a `time_t`, in seconds since 1970.
+    /// When it asked for the lock, started the job or registered the endpoint, by the clock of its host: a `time_t`, in seconds since 1970.
     pub since: i64,
 }
 
@@ -370,12 +376,11 @@ impl Record for facade::Process {
     type C = ks_process;
 
     fn record(&self, arena: &Arena) -> ks_process {
-        let since = self.since.duration_since(UNIX_EPOCH).unwrap_or_default();
         ks_process {
             host: arena.text(&self.host),
             program: arena.text(&self.program),
             pid: self.pid,
-            since: i64::try_from(since.as_secs()).unwrap_or(i64::MAX),
+            since: unix_time(self.since),
         }
     }
 }

@@ -92,6 +92,18 @@ static ks_lock_options *lock_options(void) {
     return chance(2) > 0 ? &all : ANY(ks_lock_options);
 }
 
+static const char *pass_or_fail(void *user) {
+    return user;
+}
+
+/* Its URL is never valid. */
+static ks_check *any_check(void) {
+    static ks_check all;
+    all = (ks_check){.size = sizeof all, .url = chance(4) > 0 ? NULL : "\xff", .function = chance(4) > 0 ? pass_or_fail : NULL,
+                     .user = chance(2) ? "\xff" : NULL, .interval_ms = integer(), .timeout_ms = integer(), .failure_threshold = integer()};
+    return chance(4) > 0 ? &all : ANY(ks_check);
+}
+
 /* A transaction that may contain itself. */
 static ks_txn *txn(void) {
     static ks_txn all;
@@ -112,7 +124,7 @@ static ks_call *random_call(void) {
     static const char *const urls[] = {"http://127.0.0.1:1", "", "\xff", NULL};
     ks_registration_status status = {.registered = chance(2), .revision = integer(), .loss = small()};
     ks_service_endpoints no_endpoints = {.len = chance(2) ? 0 : SIZE_MAX};
-    switch (chance(82)) {
+    switch (chance(87)) {
     case 0: return ks_connect(no_server(), ANY(ks_connect_options));
     case 1: return ks_at(any(), no_server());
     case 2: return chance(50) > 0 ? NULL : ks_close(any());
@@ -180,6 +192,11 @@ static ks_call *random_call(void) {
     case 64: return ks_job_finish(any(), small(), bytes());
     case 65: return ks_role_grant(any(), text(), small(), keys());
     case 66: return ks_role_revoke(any(), text(), keys());
+    case 67: return ks_register_checked(any(), bytes(), text(), text(), integer(), any_check());
+    case 68: return ks_registration_state_changed(any(), small());
+    case 69: return ks_drain(any(), integer());
+    case 70: return ks_resolve_with(any(), bytes(), ANY(ks_resolve_options));
+    case 71: return ks_service_list(any(), bytes());
     default: return forwarded_call();
     }
 }
@@ -199,7 +216,7 @@ static void ignore_record(void *user, ks_log_level level, const char *message) {
 /* Calls a function that returns at once. */
 static void *random_result(void) {
     ks_server_options no_program = {.size = chance(2) * sizeof no_program, .binary = "/nothing"};
-    switch (chance(45)) {
+    switch (chance(49)) {
     case 0: return ks_namespace(any(), bytes(), &error);
     case 1: return ks_with_options(any(), ANY(ks_call_options), &error);
     case 2: return ks_endpoints(any(), &error);
@@ -244,6 +261,10 @@ static void *random_result(void) {
     case 41: return ks_server_pid(any()), NULL;
     case 42: return ks_server_stop(any(), &error), ks_server_kill(any(), &error), ks_server_restart(any(), &error), NULL;
     case 43: return ks_set_log(chance(2) ? ignore_record : NULL, NULL, small(), &error), NULL;
+    case 44: return ks_registration_state(any()), NULL;
+    case 45: return ks_registration_failure(any(), &error);
+    case 46: return ks_resolver_pick_weighted(any(), &error);
+    case 47: return ks_resolver_report_failure(any(), text(), &error), NULL;
     default: return ks_cancel(any()), NULL;
     }
 }

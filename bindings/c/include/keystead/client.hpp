@@ -227,9 +227,37 @@ public:
         return Face::run(call, detail::object<Registration>);
     }
 
-    /// Follows the endpoints of a service.
+    /// Registers an endpoint for as long as `check` passes. Waits for the check's first run; if that fails, the
+    /// registration begins as `RegistrationState::Failing`.
+    Returns<Face, Registration> register_endpoint(std::string_view service, const Endpoint& endpoint,
+                                                  const Check& check, std::chrono::milliseconds ttl = {}) const {
+        const detail::RawCheck shared(check);
+        const ks_check raw = shared.share();
+        const auto call = ks_register_checked(handle_, detail::bytes(service), endpoint.address.c_str(),
+                                              endpoint.metadata.c_str(), ttl.count(), &raw);
+        try {
+            return Face::run(call, detail::object<Registration>);
+        } catch (...) {
+            // The exception may destroy what the function refers to.
+            shared.stop();
+            throw;
+        }
+    }
+
+    /// Follows the healthy endpoints of a service and of the services below it.
     Returns<Face, Resolver> resolve(std::string_view service) const {
         return Face::run(ks_resolve(handle_, detail::bytes(service)), detail::object<Resolver>);
+    }
+
+    Returns<Face, Resolver> resolve(std::string_view service, const ResolveOptions& options) const {
+        const ks_resolve_options raw{sizeof raw, detail::optional_text(options.zone), options.avoid_for.count(),
+                                     options.exact};
+        return Face::run(ks_resolve_with(handle_, detail::bytes(service), &raw), detail::object<Resolver>);
+    }
+
+    /// The services whose names begin with `prefix`, with their healthy and their failing endpoints.
+    Returns<Face, std::vector<ServiceStatus>> services(std::string_view prefix = {}) const {
+        return Face::run(ks_service_list(handle_, detail::bytes(prefix)), detail::record<detail::services>);
     }
 
     BasicCluster<Face> cluster() const { return BasicCluster<Face>(handle_); }

@@ -1,6 +1,7 @@
 // Service discovery.
 #pragma once
 
+#include <keystead/check.hpp>
 #include <keystead/session.hpp>
 
 namespace keystead {
@@ -22,8 +23,49 @@ struct RegistrationStatus {
     bool registered = false;
     /// The revision at which it was registered.
     std::int64_t revision = 0;
-    /// Why it is not registered now, or why it had to be registered again.
+    /// Why it is not registered now, or why it had to be registered again. Nothing while its check fails.
     std::optional<Loss> loss;
+};
+
+/// Whether an endpoint is registered, and why not. Later versions may add states.
+enum class RegistrationState {
+    /// Resolvers find it.
+    Registered = KS_ENDPOINT_STATE_REGISTERED,
+    /// Its session was lost. It is being registered again.
+    Lost = KS_ENDPOINT_STATE_LOST,
+    /// Its check fails. It returns when the check passes.
+    Failing = KS_ENDPOINT_STATE_FAILING,
+    /// Another client deleted its key.
+    Removed = KS_ENDPOINT_STATE_REMOVED,
+    /// This process has withdrawn it.
+    Withdrawn = KS_ENDPOINT_STATE_WITHDRAWN,
+};
+
+/// An endpoint in the registry, healthy or failing.
+struct RegistryEntry {
+    Endpoint endpoint;
+    /// Nothing for a healthy endpoint.
+    std::optional<CheckFailure> failure;
+    /// Nothing if another kind of client registered it.
+    std::optional<Process> process;
+};
+
+/// The endpoints of a service. Each address appears once.
+struct ServiceStatus {
+    std::string name;
+    std::vector<RegistryEntry> healthy;
+    /// The addresses whose registrations are all failing.
+    std::vector<RegistryEntry> failing;
+};
+
+/// What a resolver follows and prefers.
+struct ResolveOptions {
+    /// Leaves out the services below this one, such as `api/admin` for `api`.
+    bool exact = false;
+    /// `pick` prefers the endpoints whose metadata has this `zone`.
+    std::string zone{};
+    /// How long `pick` avoids an address after `report_failure`. By default ten seconds.
+    std::chrono::milliseconds avoid_for{};
 };
 
 namespace detail {
@@ -36,6 +78,19 @@ inline Endpoint endpoint(const ks_service_endpoint& from) { return {from.address
 
 inline std::vector<Endpoint> endpoints(const ks_service_endpoints& from) {
     return list(from.endpoints, from.len, endpoint);
+}
+
+inline RegistryEntry registry_entry(const ks_registry_entry& from) {
+    return {endpoint(from.endpoint), optional(from.failure, check_failure), optional(from.process, process)};
+}
+
+inline ServiceStatus service_status(const ks_service& from) {
+    return {text(from.name), list(from.healthy, from.healthy_len, registry_entry),
+            list(from.failing, from.failing_len, registry_entry)};
+}
+
+inline std::vector<ServiceStatus> services(const ks_services& from) {
+    return list(from.services, from.len, service_status);
 }
 
 }  // namespace detail
@@ -59,34 +114,61 @@ public:
         return Face::run(ks_registration_changed(handle_, &raw), detail::record<detail::registration_status>);
     }
 
-    /// Removes the endpoint from the registry and waits for that.
+    /// The state, as far as this process knows. Sends nothing.
+    RegistrationState state() const { return static_cast<RegistrationState>(ks_registration_state(handle_)); }
+
+    /// Waits until the state differs from `seen`.
+    Returns<Face, RegistrationState> state_changed(RegistrationState seen) const {
+        const auto call = ks_registration_state_changed(handle_, static_cast<std::int32_t>(seen));
+        return Face::run(call, detail::number<RegistrationState>);
+    }
+
+    /// Why the check fails. Nothing while the endpoint counts as healthy. Sends nothing.
+    std::optional<CheckFailure> failure() const {
+        return detail::optional_record<detail::check_failure>(detail::checked(ks_registration_failure, handle_));
+    }
+
+    /// Ends the registration and its check. The address stays in the registry only if it has other registrations.
     Returns<Face, void> withdraw() const { return Face::run(ks_withdraw(handle_), detail::nothing); }
+
+    /// Withdraws the endpoint and then waits, so that callers learn of it and finish their requests. Keep serving until
+    /// the call has ended.
+    Returns<Face, void> drain(std::chrono::milliseconds wait) const {
+        return Face::run(ks_drain(handle_, wait.count()), detail::nothing);
+    }
 };
 
 /// A registered endpoint. It is registered again by itself after its session was lost. Its destructor removes it from
-/// the registry.
+/// the registry, and waits until the function of its check has returned.
 class [[nodiscard]] Registration : public detail::Owner<BasicRegistration, ks_withdraw> {
 public:
     using Owner::Owner;
 };
 
-/// How a resolver chooses an endpoint.
-enum class Pick { RoundRobin, Random };
+/// How a resolver chooses an endpoint. `Weighted` is at random, in proportion to the `weight` in the metadata.
+enum class Pick { RoundRobin, Random, Weighted };
 
 template <class Face>
 class BasicResolver : public detail::View<ks_resolver> {
 public:
     using View::View;
 
-    /// All endpoints of the service, from memory.
+    /// All healthy endpoints of the service, from memory.
     std::vector<Endpoint> endpoints() const {
         return detail::record<detail::endpoints>(detail::checked(ks_resolver_endpoints, handle_));
     }
 
-    /// One endpoint of the service, from memory. Nothing if none is registered.
+    /// One endpoint of the service, from memory. It avoids reported addresses and other zones while there is a choice.
+    /// Nothing if none is registered.
     std::optional<Endpoint> pick(Pick how = Pick::RoundRobin) const {
-        const auto picked = detail::checked(ks_resolver_pick, handle_, how == Pick::Random);
+        const auto picked = how == Pick::Weighted ? detail::checked(ks_resolver_pick_weighted, handle_)
+                                                  : detail::checked(ks_resolver_pick, handle_, how == Pick::Random);
         return detail::optional_record<detail::endpoint>(picked);
+    }
+
+    /// Reports that an address did not answer, so that `pick` of this resolver avoids it for a while. Sends nothing.
+    void report_failure(const std::string& address) const {
+        detail::checked(ks_resolver_report_failure, handle_, address.c_str());
     }
 
     /// Waits until the endpoints differ from `seen`.

@@ -39,13 +39,13 @@ struct KeyValue {
     std::int64_t lease = 0;
 };
 
-/// A process that holds a lock, waits for one or runs a job.
+/// A process that holds a lock, waits for one, runs a job or has registered an endpoint.
 struct Process {
     std::string host;
     std::string program;
     /// Its id on that host.
     std::uint32_t pid = 0;
-    /// When it asked for the lock or started the job, by the clock of its host.
+    /// When it asked for the lock, started the job or registered the endpoint, by the clock of its host.
     std::chrono::system_clock::time_point since;
 };
 

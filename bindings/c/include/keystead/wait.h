@@ -396,17 +396,36 @@ static inline ks_registration *ks_wait_register(ks_client *client, ks_bytes serv
 }
 
 KS_MUST_USE
+static inline ks_registration *ks_wait_register_checked(ks_client *client, ks_bytes service, const char *address, const char *metadata, int64_t ttl_ms, const ks_check *check, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_registration, ks_wait(ks_register_checked(client, service, address, metadata, ttl_ms, check), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_registration_status *ks_wait_registration_changed(ks_registration *registration, const ks_registration_status *seen, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_registration_status, ks_wait(ks_registration_changed(registration, seen), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline int64_t *ks_wait_registration_state_changed(ks_registration *registration, int32_t seen, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(int64_t, ks_wait(ks_registration_state_changed(registration, seen), wait_ms, error));
 }
 
 static inline bool ks_wait_withdraw(ks_registration *registration, int64_t wait_ms, ks_error **error) {
   return ks_succeeds(ks_withdraw(registration), wait_ms, error);
 }
 
+static inline bool ks_wait_drain(ks_registration *registration, int64_t drain_ms, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_drain(registration, drain_ms), wait_ms, error);
+}
+
 KS_MUST_USE
 static inline ks_resolver *ks_wait_resolve(ks_client *client, ks_bytes service, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_resolver, ks_wait(ks_resolve(client, service), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_resolver *ks_wait_resolve_with(ks_client *client, ks_bytes service, const ks_resolve_options *options, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_resolver, ks_wait(ks_resolve_with(client, service, options), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -417,6 +436,11 @@ static inline ks_service_endpoints *ks_wait_resolver_changed(ks_resolver *resolv
 KS_MUST_USE
 static inline int64_t *ks_wait_resolver_sync(ks_resolver *resolver, int64_t wait_ms, ks_error **error) {
   return KS_CAST(int64_t, ks_wait(ks_resolver_sync(resolver), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_services *ks_wait_service_list(ks_client *client, ks_bytes prefix, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_services, ks_wait(ks_service_list(client, prefix), wait_ms, error));
 }
 
 KS_MUST_USE

@@ -48,6 +48,14 @@
     DO(a_service_is_found_while_it_is_registered)                                                                                           \
     DO(a_registration_comes_back_when_its_session_was_lost)                                                                                 \
     DO(a_cache_is_in_step_with_the_store)                                                                                                   \
+    /* registry.c */                                                                                                                        \
+    DO(an_endpoint_leaves_while_its_check_fails)                                                                                            \
+    DO(a_check_that_hangs_fails)                                                                                                            \
+    DO(a_check_asks_a_url)                                                                                                                  \
+    DO(a_drain_withdraws_first_and_then_waits)                                                                                              \
+    DO(an_address_stays_while_any_of_its_registrations_does)                                                                                \
+    DO(an_exact_resolver_leaves_out_the_services_below)                                                                                     \
+    DO(a_pick_follows_reports_weights_and_zones)                                                                                            \
     /* operators.c */                                                                                                                       \
     DO(operators_learn_how_a_member_is)                                                                                                     \
     DO(members_are_listed_and_changed)                                                                                                      \
