@@ -1,10 +1,13 @@
-"""A FastAPI service with two workers that takes a lock in a dependency and registers itself.
+"""A FastAPI service with two workers that takes a lock in a dependency. Each worker is registered while its loop runs.
 
 Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `python app.py 127.0.0.1:8000`
 """
 
+import asyncio
+import signal
 import sys
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Annotated
 
 import uvicorn
@@ -12,8 +15,35 @@ from fastapi import Depends, FastAPI, HTTPException
 
 import keystead
 
-app = FastAPI()
 client = keystead.AsyncClient(from_env=True)  # connects with its first call
+
+
+async def healthy() -> None:
+    """Fails while the event loop is blocked. Ask the database here, too."""
+
+
+async def drain_on_sigterm(registration: keystead.AsyncRegistration) -> None:
+    # uvicorn closes its port before the lifespan ends, so it gets the signal only after the drain.
+    terminated, stop = asyncio.Event(), signal.getsignal(signal.SIGTERM)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, terminated.set)
+    await terminated.wait()
+    try:
+        await registration.drain("1s")
+    finally:
+        if callable(stop):
+            stop(signal.SIGTERM, None)
+
+
+@asynccontextmanager
+async def lifespan(app: FastAPI) -> AsyncIterator[None]:
+    # The workers share one address, which stays registered while any of them is healthy.
+    async with client.register("services/counter", sys.argv[1], check=healthy) as registration:
+        draining = asyncio.create_task(drain_on_sigterm(registration))
+        yield
+        draining.cancel()
+
+
+app = FastAPI(lifespan=lifespan)
 
 
 async def locked(name: str) -> AsyncIterator[keystead.AsyncGuard]:
@@ -35,6 +65,4 @@ async def count(name: str, guard: Annotated[keystead.AsyncGuard, Depends(locked,
 
 if __name__ == "__main__":
     host, port = sys.argv[1].rsplit(":", 1)
-    # The workers share one address, so their supervisor registers it.
-    with client.sync.register("services/counter", f"{host}:{port}"):
-        uvicorn.run("app:app", host=host, port=int(port), workers=2, timeout_worker_healthcheck=60)
+    uvicorn.run("app:app", host=host, port=int(port), workers=2, timeout_worker_healthcheck=60)

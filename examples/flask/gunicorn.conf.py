@@ -1,4 +1,4 @@
-"""The workers share one address, so gunicorn's master process registers it."""
+"""The workers share one address, which stays registered while any of them is healthy."""
 
 from typing import Any
 
@@ -8,11 +8,13 @@ workers = 2
 worker_class = "gevent"
 
 
-def when_ready(server: Any) -> None:
-    host, port = server.LISTENERS[0].getsockname()[:2]
-    # Kept on the server, because a reload runs this file again.
-    server.registration = keystead.Client(from_env=True).register("services/counter", f"{host}:{port}")
+def post_worker_init(worker: Any) -> None:
+    host, port = worker.sockets[0].getsockname()[:2]
+    # The check runs in a green thread, so it fails while the worker is blocked.
+    client = keystead.Client(from_env=True)
+    worker.registration = client.register("services/counter", f"{host}:{port}", check=lambda: worker.alive)
 
 
-def on_exit(server: Any) -> None:
-    server.registration.withdraw()
+def worker_exit(server: Any, worker: Any) -> None:
+    if hasattr(worker, "registration"):
+        worker.registration.withdraw()

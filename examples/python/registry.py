@@ -1,7 +1,9 @@
-"""Service discovery: services register their addresses, and clients find them until the service stops or dies.
+"""Service discovery: services register their addresses, and clients find them until the service stops, dies or fails its check.
 
 Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `python examples/python/registry.py`
 """
+
+import threading
 
 import keystead
 
@@ -28,6 +30,20 @@ with keystead.Client(from_env=True, namespace="examples/registry/") as client:
         while state.loss is None or state.name == "lost":
             state = first.changed(state)
         print("registered again after it was", state.loss)
+
+    # An address with a check is registered only while that passes. The check may also be a URL.
+    ready = threading.Event()
+    check = keystead.Check(ready.is_set, interval="100ms", timeout="1m")
+    with client.register("db", "10.0.0.3:5432", check=check) as database:
+        for entry in client.services("db")[0].failing:
+            if entry.failure:
+                print(entry.endpoint.address, "is failing:", entry.failure.reason)
+        ready.set()
+        state = database.state
+        while state.name != "registered":
+            state = database.changed(state)
+        print("registered since its check passed")
+        database.drain("100ms")  # a service answers its last requests meanwhile
 
     while known:
         known = api.changed(known)

@@ -1,7 +1,7 @@
 //! Converts the results of calls to Python values. The file of each subject converts its own results, with [`answers`]. Rare results become
 //! plain tuples, which the Python half turns into named tuples.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use keystead_facade::Bytes;
 use pyo3::prelude::*;
@@ -45,6 +45,13 @@ answers! {
     Vec<String> => |_, it| it;
     Duration => |_, it| it.as_secs_f64();
     Bytes => |py, it| PyBytes::new(py, &it);
+}
+
+/// A time in seconds since 1970.
+pub(crate) fn timestamp(time: SystemTime) -> f64 {
+    time.duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs_f64()
 }
 
 /// Makes a Python list.

@@ -1,14 +1,12 @@
 //! Jobs that run once in a period, and the lists of jobs and locks.
 
-use std::time::UNIX_EPOCH;
-
 use keystead_facade as facade;
 use keystead_facade::{JobState, JobStatus, LockClient, LockQueue, Process, arguments};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::{answers, list};
+use crate::answer::{answers, list, timestamp};
 use crate::args::{Data, Length, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -76,10 +74,13 @@ fn jobs(py: Python<'_>, jobs: &[JobStatus]) -> PyResult<Py<PyAny>> {
 }
 
 /// The host, the program, the process id, and the time in seconds since 1970.
-fn process(process: &Process) -> (&str, &str, u32, f64) {
-    let since = process.since.duration_since(UNIX_EPOCH);
-    let since = since.unwrap_or_default().as_secs_f64();
-    (&process.host, &process.program, process.pid, since)
+pub(crate) fn process(process: &Process) -> (&str, &str, u32, f64) {
+    (
+        &process.host,
+        &process.program,
+        process.pid,
+        timestamp(process.since),
+    )
 }
 
 answers! {

@@ -9,6 +9,7 @@ mod args;
 mod auth;
 mod cache;
 mod call;
+mod check;
 mod client;
 mod cluster;
 mod election;
@@ -43,6 +44,8 @@ mod _native {
     use super::cache::{Cache, CacheSubscription};
     #[pymodule_export]
     use super::call::Call;
+    #[pymodule_export]
+    use super::check::CheckRunner;
     #[pymodule_export]
     use super::client::Client;
     #[pymodule_export]

@@ -3,17 +3,22 @@
 use std::sync::Arc;
 
 use keystead_facade as facade;
-use keystead_facade::words::Word as _;
-use keystead_facade::{Endpoint, Loss, Pick, Register, RegistrationState, arguments};
+use keystead_facade::words::{self, Word as _};
+use keystead_facade::{
+    CheckFailure, Endpoint, Loss, Pick, Register, RegistrationState, RegistryEntry, Service,
+    arguments,
+};
+use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::answers;
-use crate::args::{Data, Ttl, refused};
+use crate::answer::{answers, list, timestamp};
+use crate::args::{Data, Length, Ttl, refused};
 use crate::call::Call;
 use crate::client::Client;
 use crate::errors::to_exception;
+use crate::job::process;
 use crate::lock::name;
 
 /// A registered endpoint.
@@ -46,14 +51,38 @@ impl Client {
         metadata: &str,
         ttl: Option<Ttl>,
     ) -> PyResult<Call> {
-        let register = Register::new(name(service)?, endpoint((address, metadata.to_owned()))?);
-        let ttl = ttl.map_or(register.ttl, |ttl| ttl.0);
-        Ok(self.0.register(Register { ttl, ..register }).into())
+        Ok(self
+            .0
+            .register(register(service, address, metadata, ttl)?)
+            .into())
     }
 
-    fn resolve(&self, service: Data) -> PyResult<Call> {
-        Ok(self.0.resolve(name(service)?).into())
+    #[pyo3(signature = (service, exact, zone, avoid_for))]
+    fn resolve(
+        &self,
+        service: Data,
+        exact: bool,
+        zone: Option<String>,
+        avoid_for: Option<Length>,
+    ) -> PyResult<Call> {
+        let resolve = arguments::resolve(service.0, exact, zone, avoid_for.map(|time| time.0));
+        Ok(self.0.resolve_with(resolve.map_err(refused)?).into())
     }
+
+    fn services(&self, prefix: Data) -> Call {
+        self.0.services(prefix.0).into()
+    }
+}
+
+pub(crate) fn register(
+    service: Data,
+    address: String,
+    metadata: &str,
+    ttl: Option<Ttl>,
+) -> PyResult<Register> {
+    let register = Register::new(name(service)?, endpoint((address, metadata.to_owned()))?);
+    let ttl = ttl.map_or(register.ttl, |ttl| ttl.0);
+    Ok(Register { ttl, ..register })
 }
 
 #[pymethods]
@@ -68,12 +97,21 @@ impl Registration {
         registration_state(self.0.state())
     }
 
+    #[getter]
+    fn failure(&self) -> Option<(String, f64)> {
+        self.0.failure().as_ref().map(failure)
+    }
+
     fn changed(&self, seen: SeenState) -> PyResult<Call> {
         Ok(self.0.changed(seen_state(seen)?).into())
     }
 
     fn withdraw(&self) -> Call {
         self.0.withdraw().into()
+    }
+
+    fn drain(&self, wait: Length) -> Call {
+        self.0.drain(wait.0).into()
     }
 }
 
@@ -93,14 +131,14 @@ impl Resolver {
         Ok(endpoints(&found))
     }
 
-    fn pick(&self, py: Python<'_>, random: bool) -> PyResult<Option<(String, String)>> {
-        let how = if random {
-            Pick::Random
-        } else {
-            Pick::RoundRobin
-        };
+    fn pick(&self, py: Python<'_>, how: &str) -> PyResult<Option<(String, String)>> {
+        let how = Pick::from_word(how).map_err(refused)?;
         let found = self.0.pick(how).map_err(|error| to_exception(py, error))?;
         Ok(found.map(|endpoint| (endpoint.address, endpoint.metadata.to_string())))
+    }
+
+    fn report_failure(&self, address: &str) {
+        self.0.report_failure(address);
     }
 
     fn changed(&self, seen: Found) -> PyResult<Call> {
@@ -131,14 +169,16 @@ fn endpoint((address, metadata): (String, String)) -> PyResult<Endpoint> {
 fn registration_state(
     state: RegistrationState,
 ) -> (&'static str, Option<i64>, Option<&'static str>) {
-    match state {
-        RegistrationState::Registered { revision, after } => {
-            ("registered", Some(revision), after.map(Loss::word))
-        }
-        RegistrationState::Lost(why) => ("lost", None, Some(why.word())),
-        // A state that a newer client adds.
-        _ => ("unknown", None, None),
-    }
+    let (revision, loss) = match state {
+        RegistrationState::Registered { revision, after } => (Some(revision), after),
+        RegistrationState::Lost(why) => (None, Some(why)),
+        _ => (None, None),
+    };
+    (
+        words::registration_state(state),
+        revision,
+        loss.map(Loss::word),
+    )
 }
 
 fn seen_state((name, revision, why): SeenState) -> PyResult<RegistrationState> {
@@ -149,13 +189,39 @@ fn seen_state((name, revision, why): SeenState) -> PyResult<RegistrationState> {
             Ok(RegistrationState::Registered { revision, after })
         }
         ("lost", None, Some(why)) => Ok(RegistrationState::Lost(why)),
+        ("failing", None, None) => Ok(RegistrationState::Failing),
+        ("removed", None, None) => Ok(RegistrationState::Removed),
+        ("withdrawn", None, None) => Ok(RegistrationState::Withdrawn),
         _ => Err(PyValueError::new_err(
             "expected a state from Registration.state or changed()",
         )),
     }
 }
 
+/// The fields of `CheckFailure`.
+fn failure(failure: &CheckFailure) -> (String, f64) {
+    (failure.reason.clone(), timestamp(failure.since))
+}
+
+/// The fields of `Service`.
+fn services(py: Python<'_>, services: &[Service]) -> PyResult<Py<PyAny>> {
+    let entries = |entries: &[RegistryEntry]| {
+        let each = entries.iter().map(|entry| {
+            let endpoint = (&entry.endpoint.address, entry.endpoint.metadata.to_string());
+            let failure = entry.failure.as_ref().map(failure);
+            (endpoint, failure, entry.process.as_ref().map(process)).into_py_any(py)
+        });
+        list(py, each.collect::<PyResult<_>>()?)
+    };
+    let each = services.iter().map(|service| {
+        let name = PyBytes::new(py, &service.name);
+        (name, entries(&service.healthy)?, entries(&service.failing)?).into_py_any(py)
+    });
+    list(py, each.collect::<PyResult<_>>()?)
+}
+
 answers! {
+    Vec<facade::Service> => |py, it| services(py, &it)?;
     facade::Registration => |_, it| Registration::from(it);
     facade::Resolver => |_, it| Resolver::from(it);
     facade::RegistrationState => |_, it| registration_state(it);

@@ -1,10 +1,12 @@
 """The applications in examples/ run under their real servers, and docs/python.md shows them as they are."""
 
 import contextlib
+import fcntl
 import http.client
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -16,12 +18,22 @@ from servers import REPOSITORY, until
 
 import keystead
 
-GUNICORN = ["-m", "gunicorn", "--no-control-socket", "app:app", "--bind"]
+GUNICORN = ["-m", "gunicorn", "--no-control-socket", "--timeout", "600", "app:app", "--bind"]
 APPLICATIONS = {
     "fastapi": ("fastapi", ["app.py"]),
     "flask": ("flask", GUNICORN),
     "flask-preload": ("flask", [*GUNICORN[:-1], "--preload", "--bind"]),
 }
+# A route that blocks its worker's event loop or hub while the test has locked a file.
+DEADLOCK = """
+@app.post("/deadlock")
+{}def deadlock():
+    import fcntl
+    with open("mutex") as mutex:
+        fcntl.flock(mutex, fcntl.LOCK_SH)
+    return "1"
+
+"""
 
 
 def ask(address, method, path):
@@ -47,32 +59,27 @@ def address():
         yield f"127.0.0.1:{reserved.getsockname()[1]}"
 
 
-@pytest.mark.parametrize("name", APPLICATIONS)
-def test_an_application_takes_a_lock_and_registers_itself(name, address, tmp_path):
+@contextlib.contextmanager
+def running(name, address, directory):
+    """Runs a copy of an application that can deadlock, and yields a client. Checks that the application stops cleanly."""
     folder, arguments = APPLICATIONS[name]
-    log = tmp_path / "log"
+    shutil.copytree(REPOSITORY / "examples" / folder, directory, dirs_exist_ok=True)
+    app, log = directory / "app.py", directory / "log"
+    route = DEADLOCK.format("async " if folder == "fastapi" else "")
+    app.write_text(app.read_text().replace("\n@app.post", f"{route}\n@app.post", 1))
     with keystead.Server() as member, member.client() as client, log.open("w") as output:
-        services = client.resolve("services/counter")
         process = subprocess.Popen(
             [sys.executable, *arguments, address],
-            cwd=REPOSITORY / "examples" / folder,
+            cwd=directory,
             env=os.environ | {"ETCDCTL_ENDPOINTS": member.endpoint},
             stdout=output,
             stderr=output,
             start_new_session=True,
         )
         try:
-            until(lambda: process.poll() is not None or (services.endpoints() and serves(address)), "start", 180)
-            assert [endpoint.address for endpoint in services.endpoints()] == [address]
-            with ThreadPoolExecutor(8) as pool:
-                with client.lock("locks/a"):
-                    numbers = [pool.submit(ask, address, "POST", "/counters/a") for _ in range(40)]
-                    # Two workers have eight waiting requests, so a waiting request blocks no worker.
-                    until(lambda: len(client.range(prefix="locks/a/")) == 9, "eight waiting requests")
-                assert sorted(number.result() for number in numbers) == list(range(1, 41))
-            assert client.locks("locks/") == []
-            if folder == "flask":
-                until(lambda: ask(address, "GET", "/peers") == [address], "own address among the peers")
+            until(lambda: process.poll() is not None or (workers(client) == 2 and serves(address)), "start", 180)
+            assert process.poll() is None
+            yield client
             process.terminate()
             assert process.wait(120) == 0
             assert not client.range(prefix="services/").kvs
@@ -82,6 +89,41 @@ def test_an_application_takes_a_lock_and_registers_itself(name, address, tmp_pat
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
             print(log.read_text())
+
+
+def workers(client):
+    """The number of healthy registrations."""
+    return len(client.range(prefix="services/counter/"))
+
+
+@pytest.mark.parametrize("name", APPLICATIONS)
+def test_an_application_takes_a_lock_and_registers_itself(name, address, tmp_path):
+    with running(name, address, tmp_path) as client, ThreadPoolExecutor(8) as pool:
+        services = client.resolve("services/counter")
+        until(lambda: services.endpoints() == [keystead.Endpoint(address)], "single address")
+        with client.lock("locks/a"):
+            numbers = [pool.submit(ask, address, "POST", "/counters/a") for _ in range(40)]
+            # Two workers have eight waiting requests, so a waiting request blocks no worker.
+            until(lambda: len(client.range(prefix="locks/a/")) == 9, "eight waiting requests")
+        assert sorted(number.result() for number in numbers) == list(range(1, 41))
+        assert client.locks("locks/") == []
+        if name != "fastapi":
+            until(lambda: ask(address, "GET", "/peers") == [address], "own address among the peers")
+
+
+@pytest.mark.parametrize("name", ["fastapi", "flask"])
+def test_deadlocked_workers_leave_the_registry_and_return(name, address, tmp_path):
+    with running(name, address, tmp_path) as client, ThreadPoolExecutor(2) as pool:
+        with (tmp_path / "mutex").open("w") as mutex:
+            fcntl.flock(mutex, fcntl.LOCK_EX)
+            # A blocked worker accepts no connection, so the second request reaches the other one.
+            first = pool.submit(ask, address, "POST", "/deadlock")
+            until(lambda: workers(client) <= 1, "departure of one worker")
+            until(lambda: client.services()[0].healthy, "address of the other worker")
+            second = pool.submit(ask, address, "POST", "/deadlock")
+            until(lambda: any("within" in entry.failure.reason for entry in client.services()[0].failing), "departure")
+        assert first.result() == second.result()
+        until(lambda: workers(client) == 2, "return of both workers")
 
 
 @pytest.mark.parametrize("file", ["fastapi/app.py", "flask/app.py", "flask/gunicorn.conf.py"])

@@ -112,3 +112,29 @@ def test_a_forked_child_takes_no_result_from_its_parent(keystead_member, prefix)
         """
     program = "\n".join([PATCHES["gevent"], CONNECT, WAITING, textwrap.dedent(program)])
     assert run(program, keystead_member.url, prefix) == ["written", "0"]
+
+
+@pytest.mark.parametrize("library", ["gevent", "eventlet"])
+def test_a_blocked_hub_leaves_the_registry_and_a_forked_child_runs_no_check(library, keystead_member, prefix):
+    program = """
+        runs = []
+
+        def look():
+            green.sleep(0)
+            runs.append(os.getpid())
+
+        check = keystead.Check(look, interval="10ms", timeout="100ms")
+        with client.register("svc", "a:1", ttl="60s", check=check) as registration:
+            until(lambda: registration.state.name == "registered")
+            while registration.state.name != "failing":
+                os.sched_yield()
+            until(lambda: registration.state.name == "registered")
+            if (child := os.fork()) == 0:
+                green.sleep(0.1)
+                # A run may have been under way.
+                os._exit(runs.count(os.getpid()) > 1)
+            print(os.waitpid(child, 0)[1])
+        print(client.services())
+    """
+    told = run("\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix)
+    assert told == ["0", "[]"]

@@ -14,6 +14,7 @@ import atexit as _atexit
 
 from . import _log, _native
 from ._cache import AsyncCache, AsyncCacheSubscription, Cache, CacheSubscription
+from ._check import Check
 from ._client import AsyncClient, Client
 from ._election import (
     AsyncElection,
@@ -100,6 +101,7 @@ from ._values import (
     Alarm,
     AuthStatus,
     CacheNotice,
+    CheckFailure,
     ClientOptions,
     ConnectOptions,
     Data,
@@ -122,7 +124,9 @@ from ._values import (
     Process,
     Put,
     RegistrationState,
+    RegistryEntry,
     SavedSnapshot,
+    Service,
     State,
     Status,
     TimeToLive,
@@ -180,6 +184,8 @@ __all__ = [
     "CacheNotice",
     "CacheSubscription",
     "Cancelled",
+    "Check",
+    "CheckFailure",
     "Client",
     "ClientOptions",
     "Closed",
@@ -249,6 +255,7 @@ __all__ = [
     "RangeResult",
     "Registration",
     "RegistrationState",
+    "RegistryEntry",
     "Reset",
     "Resolver",
     "Resumed",
@@ -258,6 +265,7 @@ __all__ = [
     "Semaphore",
     "Server",
     "ServerStartError",
+    "Service",
     "Session",
     "SessionLost",
     "State",

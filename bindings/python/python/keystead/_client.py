@@ -12,6 +12,7 @@ from typing import Any, Literal, Self, TypeVar
 from . import _log, _native
 from ._blocks import Site
 from ._cache import AsyncCache, Cache
+from ._check import Check, native_options
 from ._election import AsyncElection, Election
 from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
@@ -41,7 +42,7 @@ from ._recipes import (
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session, SessionVerbs
 from ._stm import AsyncStm, Stm
-from ._values import Data, HasLease, JobStatus, Length, LockQueue, jobs, locks
+from ._values import Data, HasLease, JobStatus, Length, LockQueue, Service, jobs, locks, services
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
@@ -294,12 +295,23 @@ class ClientVerbs(KvVerbs):
     # Services and caches.
 
     def register(
-        self, service: Data, address: str, *, metadata: Any = None, ttl: Length | None = None
+        self,
+        service: Data,
+        address: str,
+        *,
+        metadata: Any = None,
+        ttl: Length | None = None,
+        check: Check | str | Callable[[], object] | None = None,
     ) -> Opens[Registration]:
         """Registers an address of a service. Returns a registration, which is a context manager.
 
         If this process dies, the registration disappears after `ttl` (10 s by default). `metadata` is any value that
-        can be written as JSON.
+        can be written as JSON; resolvers read its "weight" and "zone". Several processes may register the same address.
+
+        With a `check`, the address is registered only while that passes. It is a URL, a function, or a `Check` with
+        options. This call waits for its first run; if that fails, the registration begins in the state "failing".
+        `Client` runs a function on a thread of its own. `AsyncClient` runs an async function on the event loop, and
+        starts a plain one on a thread from there, so both fail while the loop is blocked.
 
         >>> with client.register("services/api", "10.0.0.1:80", metadata={"zone": "a"}):
         ...     print("clients that resolve services/api find this address")
@@ -307,12 +319,25 @@ class ClientVerbs(KvVerbs):
         >>> async with client.register("services/api", "10.0.0.1:80", metadata={"zone": "a"}):
         ...     print("clients that resolve services/api find this address")
         """
-        call = self._native.register(service, address, json.dumps(metadata), ttl)
-        return self._open(call, functools.partial(self._Registration, client=self._native, place=Site().place))
+        given = service, address, json.dumps(metadata), ttl
+        wrap = functools.partial(self._Registration, client=self._native, place=Site().place)
+        if check is None:
+            return self._open(self._native.register(*given), wrap)
+        check = check if isinstance(check, Check) else Check(check)
+        call, runner = self._native.register_checked(*given, **native_options(check))
+        if runner is None:
+            return self._open(call, wrap)
+        return self._Registration._open_checked(call, wrap, runner, check.probe)
 
-    def resolve(self, service: Data) -> Opens[Resolver]:
-        """Follows the registered addresses of a service. Returns a resolver, which is a context manager and already
-        knows every address that was registered before this call.
+    def resolve(
+        self, service: Data, *, exact: bool = False, zone: str | None = None, avoid_for: Length | None = None
+    ) -> Opens[Resolver]:
+        """Follows the healthy addresses of a service. Returns a resolver, which is a context manager and already knows
+        every address that was registered before this call.
+
+        Like Go's resolver, it includes the services below this one, such as "api/admin" for "api"; `exact=True` leaves
+        them out. `pick` prefers the addresses whose metadata has this `zone`, and avoids an address for `avoid_for`
+        (10 s) after `report_failure`.
 
         >>> with client.resolve("services/api") as api:
         ...     if endpoint := api.pick():
@@ -322,8 +347,21 @@ class ClientVerbs(KvVerbs):
         ...     if endpoint := api.pick():
         ...         print("ask", endpoint.address)
         """
-        opening = functools.partial(self._native.resolve, service)
+        opening = functools.partial(self._native.resolve, service, exact, zone, avoid_for)
         return self._open(opening(), functools.partial(self._Resolver, opening=opening))
+
+    def services(self, prefix: Data = "") -> Returns[list[Service]]:
+        """The services whose names begin with `prefix`, with their healthy and failing addresses: a list of `Service`.
+
+        >>> for service in client.services("services/"):
+        ...     for entry in service.failing:
+        ...         print(service.name, entry.endpoint.address, entry.failure.reason)
+
+        >>> for service in await client.services("services/"):
+        ...     for entry in service.failing:
+        ...         print(service.name, entry.endpoint.address, entry.failure.reason)
+        """
+        return self._run(self._native.services(prefix), services)
 
     def cache(
         self,

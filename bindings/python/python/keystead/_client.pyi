@@ -5,6 +5,7 @@ from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
 
 from ._cache import AsyncCache, Cache
+from ._check import Check
 from ._election import AsyncElection, Election
 from ._job import AsyncJob, Job
 from ._lock import AsyncGuard, AsyncLock, Guard, Lock
@@ -15,7 +16,7 @@ from ._recipes import AsyncBarrier, AsyncQueue, AsyncRwLock, AsyncSemaphore, Bar
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
-from ._values import Data, HasLease, JobStatus, Length, LockQueue
+from ._values import Data, HasLease, JobStatus, Length, LockQueue, Service
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
@@ -119,9 +120,18 @@ class Client:
     def job(self, name: Data, *, every: Length, retry: bool = False) -> Job: ...
     def jobs(self, prefix: Data = "") -> list[JobStatus]: ...
     def register(
-        self, service: Data, address: str, *, metadata: Any = None, ttl: Length | None = None
+        self,
+        service: Data,
+        address: str,
+        *,
+        metadata: Any = None,
+        ttl: Length | None = None,
+        check: Check | str | Callable[[], object] | None = None,
     ) -> Registration: ...
-    def resolve(self, service: Data) -> Resolver: ...
+    def resolve(
+        self, service: Data, *, exact: bool = False, zone: str | None = None, avoid_for: Length | None = None
+    ) -> Resolver: ...
+    def services(self, prefix: Data = "") -> list[Service]: ...
     def cache(
         self,
         key: Data | None = None,
@@ -292,9 +302,18 @@ class AsyncClient:
     def job(self, name: Data, *, every: Length, retry: bool = False) -> AsyncJob: ...
     def jobs(self, prefix: Data = "") -> Coroutine[Any, Any, list[JobStatus]]: ...
     def register(
-        self, service: Data, address: str, *, metadata: Any = None, ttl: Length | None = None
+        self,
+        service: Data,
+        address: str,
+        *,
+        metadata: Any = None,
+        ttl: Length | None = None,
+        check: Check | str | Callable[[], object] | None = None,
     ) -> Opening[AsyncRegistration]: ...
-    def resolve(self, service: Data) -> Opening[AsyncResolver]: ...
+    def resolve(
+        self, service: Data, *, exact: bool = False, zone: str | None = None, avoid_for: Length | None = None
+    ) -> Opening[AsyncResolver]: ...
+    def services(self, prefix: Data = "") -> Coroutine[Any, Any, list[Service]]: ...
     def cache(
         self,
         key: Data | None = None,

@@ -5,19 +5,21 @@ naming package.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Any, Literal, Self
 
+from ._check import CheckTask, start_thread
 from ._errors import KeysteadError
 from ._kept import Kept
-from ._modes import Blocking, OnLoop, Returns
+from ._modes import Blocking, OnLoop, Opening, Returns
 from ._reopened import Reopened
-from ._values import Endpoint, RegistrationState, endpoint, endpoints
+from ._values import CheckFailure, Endpoint, Length, RegistrationState, check_failure, endpoint, endpoints
 
 
 class RegistrationVerbs(Kept):
-    """A registered address. If its session is lost, the client registers the address again.
+    """A registered address. If its session is lost, the client registers the address again. While its check fails, the
+    address is out of the registry.
 
     As a context manager it is withdrawn at the end of the block. One that is garbage-collected is withdrawn in the
     background, with a `DroppedWarning`.
@@ -28,6 +30,7 @@ class RegistrationVerbs(Kept):
         self._client = client
         self._place = place
         self._withdrawn = False
+        self._check_task = None
 
     @property
     def key(self) -> bytes:
@@ -39,14 +42,32 @@ class RegistrationVerbs(Kept):
         """Whether the address is registered, as far as this process knows: a `RegistrationState`."""
         return RegistrationState(*self._native.state)
 
+    @property
+    def failure(self) -> CheckFailure | None:
+        """Why the check fails: a `CheckFailure`. None while the address counts as healthy."""
+        return check_failure(self._native.failure)
+
     def changed(self, seen: RegistrationState) -> Returns[RegistrationState]:
-        """Waits until the state differs from `seen` and returns it. Raises `Closed`."""
+        """Waits until the state differs from `seen` and returns it. Raises `Closed` if it cannot change again."""
         return self._run(self._native.changed(seen), RegistrationState._make)
 
     def withdraw(self) -> Returns[None]:
-        """Removes the address from the registry. Raises `Closed` if it was withdrawn before."""
+        """Ends this registration and its check. The address stays in the registry only if it has other registrations.
+        Raises `Closed` if it was withdrawn before.
+        """
+        return self._end(self._native.withdraw())
+
+    def drain(self, wait: Length) -> Returns[None]:
+        """Withdraws the address and then waits for `wait`, so that callers learn of it and finish their requests. Keep
+        serving until it returns. Raises `Closed` if it was withdrawn before.
+        """
+        return self._end(self._native.drain(wait))
+
+    def _end(self, call):
         self._withdrawn = True
-        return self._finish(self._native.withdraw())
+        if self._check_task is not None:
+            self._check_task.cancel()
+        return self._finish(call)
 
     def __repr__(self):
         state = "withdrawn" if self._withdrawn else self.state.name
@@ -61,6 +82,11 @@ class RegistrationVerbs(Kept):
 class Registration(RegistrationVerbs, Blocking):
     __doc__ = RegistrationVerbs.__doc__
 
+    @classmethod
+    def _open_checked(cls, call: Any, wrap: Any, runner: Any, function: Callable[[], object]) -> Any:
+        start_thread(runner, function)
+        return cls._open(call, wrap)
+
     def __enter__(self) -> Self:
         return self
 
@@ -74,6 +100,20 @@ class Registration(RegistrationVerbs, Blocking):
 class AsyncRegistration(RegistrationVerbs, OnLoop):
     __doc__ = RegistrationVerbs.__doc__
 
+    @classmethod
+    def _open_checked(cls, call: Any, wrap: Any, runner: Any, function: Callable[[], object]) -> Any:
+        async def register():
+            task = CheckTask(runner, function)
+            try:
+                registration = await cls._run(call, wrap)
+            except BaseException:
+                task.cancel()
+                raise
+            registration._check_task = task
+            return registration
+
+        return Opening(register())
+
     async def __aenter__(self) -> Self:
         return self
 
@@ -85,22 +125,26 @@ class AsyncRegistration(RegistrationVerbs, OnLoop):
 
 
 class ResolverVerbs(Reopened):
-    """The registered addresses of a service, kept up to date in memory.
+    """The healthy addresses of a service, kept up to date in memory.
 
     As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
     child, its first use waits until the addresses are loaded again.
     """
 
     def endpoints(self) -> list[Endpoint]:
-        """All registered endpoints, in the order of their keys: a list of `Endpoint`. Sends nothing."""
+        """All healthy endpoints, in the order of their keys: a list of `Endpoint`. Sends nothing."""
         return endpoints(self._native.endpoints())
 
-    def pick(self, how: Literal["round_robin", "random"] = "round_robin") -> Endpoint | None:
-        """Picks one endpoint, by "round_robin" or "random". Returns None if none is registered. Sends nothing."""
-        if how not in ("round_robin", "random"):
-            raise ValueError(f"how must be 'round_robin' or 'random', not {how!r}")
-        picked = self._native.pick(how == "random")
+    def pick(self, how: Literal["round_robin", "random", "weighted"] = "round_robin") -> Endpoint | None:
+        """Picks one endpoint: in turn, at random, or at random in proportion to the "weight" in its metadata. It avoids
+        reported addresses and other zones while there is a choice. Returns None if none is registered. Sends nothing.
+        """
+        picked = self._native.pick(how)
         return None if picked is None else endpoint(picked)
+
+    def report_failure(self, address: str | Endpoint) -> None:
+        """Reports that an address did not answer, so that `pick` of this resolver avoids it for a while. Sends nothing."""
+        self._native.report_failure(address.address if isinstance(address, Endpoint) else address)
 
     def changed(self, seen: Sequence[Endpoint]) -> Returns[list[Endpoint]]:
         """Waits until the endpoints differ from the list `seen` and returns them."""

@@ -218,13 +218,13 @@ class LeaderEvent(NamedTuple):
 
 
 class Process(NamedTuple):
-    """A process that holds a lock, waits for one or runs a job."""
+    """A process that holds a lock, waits for one, runs a job or has registered an address."""
 
     host: str
     program: str
     pid: int
     since: datetime
-    """When it asked for the lock or started the job, by the clock of its host."""
+    """When it asked for the lock, started the job or registered the address, by the clock of its host."""
 
 
 class LockClient(NamedTuple):
@@ -276,11 +276,40 @@ class RegistrationState(NamedTuple):
     """Whether an address is registered."""
 
     name: str
-    """"registered" or "lost" (the client is registering it again)."""
+    """"registered"; "failing" (its check fails); "lost" (the client is registering it again); "removed" (another client
+    deleted its key); or "withdrawn".
+    """
     revision: int | None
     """The revision of the registration."""
     loss: str | None
     """The cause of the last loss, if there was one."""
+
+
+class CheckFailure(NamedTuple):
+    """Why an address is failing."""
+
+    reason: str
+    since: datetime
+    """When it began to count as failing, by the clock of its host."""
+
+
+class RegistryEntry(NamedTuple):
+    """An address in the registry, healthy or failing."""
+
+    endpoint: Endpoint
+    failure: CheckFailure | None
+    """None for a healthy address."""
+    process: Process | None
+    """None if another kind of client registered it."""
+
+
+class Service(NamedTuple):
+    """The addresses of a service. Each appears once."""
+
+    name: bytes
+    healthy: list[RegistryEntry]
+    failing: list[RegistryEntry]
+    """The addresses whose registrations are all failing."""
 
 
 class CacheNotice(NamedTuple):
@@ -396,6 +425,20 @@ def endpoint(found: tuple[str, str]) -> Endpoint:
 def endpoints(found: Sequence[tuple[str, str]]) -> list[Endpoint]:
     """Converts the endpoints of the native half."""
     return [endpoint(each) for each in found]
+
+
+def check_failure(found: tuple[str, float] | None) -> CheckFailure | None:
+    """Converts the failure of a check of the native half."""
+    return None if found is None else CheckFailure(found[0], datetime.fromtimestamp(found[1], UTC))
+
+
+def services(found: Any) -> list[Service]:
+    """Converts the services of the native half."""
+
+    def entries(found: Any) -> list[RegistryEntry]:
+        return [RegistryEntry(endpoint(at), check_failure(why), by and _process(by)) for at, why, by in found]
+
+    return [Service(name, entries(healthy), entries(failing)) for name, healthy, failing in found]
 
 
 def status(found: Any) -> Status:
