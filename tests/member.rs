@@ -11,6 +11,7 @@
 //! - `crash`: members that are killed under load.
 //! - `discovery`: members that find each other through DNS or another cluster.
 //! - `mishaps`: single faults at critical moments.
+//! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
 //! - `space`: a full disk.
@@ -28,6 +29,7 @@ mod corruption;
 mod crash;
 mod discovery;
 mod mishaps;
+mod nameserver;
 mod power;
 mod shell;
 mod space;

@@ -16,6 +16,7 @@ use crate::commands::compaction::Compaction;
 use crate::commands::completion::Completion;
 use crate::commands::defrag::Defrag;
 use crate::commands::del::Del;
+use crate::commands::dns::Dns;
 use crate::commands::downgrade::Downgrade;
 use crate::commands::elect::Elect;
 use crate::commands::endpoint::Endpoint;
@@ -74,6 +75,7 @@ enum Command {
     Register(RegisterCommand),
     Resolve(ResolveCommand),
     Services(Services),
+    Dns(Dns),
     #[command(subcommand)]
     Member(MemberCommand),
     Endpoint(Endpoint),
@@ -170,6 +172,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Register(register) => register.run(context).await,
         Command::Resolve(resolve) => resolve.run(context).await,
         Command::Services(services) => services.run(context).await,
+        Command::Dns(dns) => dns.run(context).await,
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,
         Command::MoveLeader(move_leader) => move_leader.run(context).await,

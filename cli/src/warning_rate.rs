@@ -1,4 +1,4 @@
-//! Bounds the rate of a member's warnings and errors. Clients and peers cause many of them, and must not fill the disk or bury
+//! Bounds the rate of a server's warnings and errors. Clients and peers cause many of them, and must not fill the disk or bury
 //! other lines.
 
 use std::collections::HashMap;

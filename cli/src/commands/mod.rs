@@ -8,6 +8,7 @@ pub mod compaction;
 pub mod completion;
 pub mod defrag;
 pub mod del;
+pub mod dns;
 pub mod downgrade;
 pub mod elect;
 pub mod endpoint;

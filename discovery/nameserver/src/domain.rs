@@ -1,0 +1,287 @@
+//! The names below the domain: how a service is spelled in DNS, and what the name in a query stands for.
+//!
+//! ```text
+//!   api.shop.keystead          the service shop/api      path "shop.api."
+//!   _api._tcp.shop.keystead    its SRV records           the same path
+//!   10-0-0-1.addr.keystead     the address 10.0.0.1, as the target of an SRV record
+//! ```
+//!
+//! A path has the labels below the domain from the top down, in lower case, each followed by a dot. So the paths below
+//! a name begin with that name's path.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use hickory_server::proto::rr::Name;
+
+/// The label below which every IP address has a name.
+const ADDRESSES: &str = "addr";
+/// DNS's limits for a label, and for a name without its final dot.
+const MAX_LABEL_BYTES: usize = 63;
+const MAX_NAME_BYTES: usize = 253;
+/// The most that the name of an address adds to the domain.
+const ADDRESS_NAME_BYTES: usize = "ffff-ffff-ffff-ffff-ffff-ffff-ffff-ffff.addr.".len();
+
+/// The domain that a nameserver answers for, such as `keystead` or `services.example.com`.
+#[derive(Clone, Debug)]
+pub struct Domain {
+    /// In lower case, without the final dot.
+    text: String,
+    name: Name,
+    addresses: Name,
+}
+
+/// Why DNS cannot spell a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum BadName {
+    /// The name or one of its labels is empty.
+    #[error("the name or a part of it is empty")]
+    Empty,
+    /// A label has a character that host names cannot have.
+    #[error("{0:?} is not an ASCII letter, a digit, - or _")]
+    Character(char),
+    /// A label begins with `-` or `_`.
+    #[error("a part of the name begins with {0:?}, not with a letter or a digit")]
+    Beginning(char),
+    /// A label is too long.
+    #[error("a part of the name is longer than {MAX_LABEL_BYTES} characters")]
+    LongLabel,
+    /// The name has more than this number of characters.
+    #[error("the name is longer than {0} characters")]
+    LongName(usize),
+    /// The name stands for an IP address.
+    #[error("the name is reserved for an IP address")]
+    Reserved,
+}
+
+/// What the name in a query stands for.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    /// A name outside the domain.
+    Foreign,
+    /// The domain itself.
+    Apex,
+    /// The service with this path.
+    Service(String),
+    /// `_name._tcp`: the SRV records of the service with this path.
+    Srv(String),
+    /// `_tcp`: the parent of such names, for the services below this path.
+    Protocol(String),
+    /// An IP address.
+    Address(IpAddr),
+    /// A name in the domain that no service can have.
+    Nothing,
+}
+
+impl FromStr for Domain {
+    type Err = BadName;
+
+    fn from_str(text: &str) -> Result<Domain, BadName> {
+        let text = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
+        check_name(&text, MAX_NAME_BYTES - ADDRESS_NAME_BYTES)?;
+        Ok(Domain {
+            name: absolute(&text),
+            addresses: absolute(&format!("{ADDRESSES}.{text}")),
+            text,
+        })
+    }
+}
+
+impl fmt::Display for Domain {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.text)
+    }
+}
+
+impl Domain {
+    pub(crate) fn name(&self) -> &Name {
+        &self.name
+    }
+
+    /// The path of a service. Its slashes nest from the left, and its dots from the right, as in any host name.
+    pub(crate) fn path_of(&self, service: &str) -> Result<String, BadName> {
+        let labels = service.split('/').flat_map(|part| part.rsplit('.'));
+        let mut path = labels.collect::<Vec<_>>().join(".");
+        check_name(&path, MAX_NAME_BYTES - self.text.len() - 1)?;
+        path.make_ascii_lowercase();
+        path.push('.');
+        match address_at(&path) {
+            Some(_) => Err(BadName::Reserved),
+            None => Ok(path),
+        }
+    }
+
+    /// The name that resolves to `address`.
+    pub(crate) fn name_of(&self, address: IpAddr) -> Name {
+        let label = match address {
+            IpAddr::V4(address) => address.to_string().replace('.', "-"),
+            // Without `::`, because a label must not begin or end with a hyphen.
+            IpAddr::V6(address) => address.segments().map(|it| format!("{it:x}")).join("-"),
+        };
+        let name = self.addresses.prepend_label(label.as_bytes());
+        name.expect("a domain leaves room for the name of an address")
+    }
+
+    /// What `name` stands for, whatever its case.
+    pub(crate) fn subject(&self, name: &Name) -> Subject {
+        let mut labels = name.iter().rev();
+        let mut matches = |own| labels.next().is_some_and(|it| it.eq_ignore_ascii_case(own));
+        if !self.name.iter().rev().all(&mut matches) {
+            return Subject::Foreign;
+        }
+        let mut path = String::with_capacity(name.len());
+        while let Some(label) = labels.next() {
+            if label.eq_ignore_ascii_case(b"_tcp") || label.eq_ignore_ascii_case(b"_udp") {
+                return match (labels.next(), labels.next()) {
+                    (None, _) => Subject::Protocol(path),
+                    (Some([b'_', service @ ..]), None) => {
+                        extend(path, service).map_or(Subject::Nothing, Subject::Srv)
+                    }
+                    _ => Subject::Nothing,
+                };
+            }
+            match extend(path, label) {
+                Some(longer) => path = longer,
+                None => return Subject::Nothing,
+            }
+        }
+        match address_at(&path) {
+            Some(address) => Subject::Address(address),
+            None if path.is_empty() => Subject::Apex,
+            None => Subject::Service(path),
+        }
+    }
+}
+
+/// Whether the names of addresses lie directly below `path`.
+pub(crate) fn has_addresses_below(path: &str) -> bool {
+    path.strip_suffix('.') == Some(ADDRESSES)
+}
+
+/// Checks a host name without its final dot.
+pub(crate) fn check_host_name(name: &str) -> Result<(), BadName> {
+    check_name(name, MAX_NAME_BYTES)
+}
+
+/// The absolute form of a name that was checked.
+pub(crate) fn absolute(name: &str) -> Name {
+    let labels = name.split_terminator('.').map(str::as_bytes);
+    Name::from_labels(labels).expect("the name was checked")
+}
+
+fn check_name(name: &str, limit_bytes: usize) -> Result<(), BadName> {
+    name.split('.').try_for_each(check_label)?;
+    if name.len() > limit_bytes {
+        return Err(BadName::LongName(limit_bytes));
+    }
+    Ok(())
+}
+
+fn check_label(label: &str) -> Result<(), BadName> {
+    let is_foreign = |it: &char| !it.is_ascii_alphanumeric() && !matches!(it, '-' | '_');
+    if let Some(character) = label.chars().find(is_foreign) {
+        return Err(BadName::Character(character));
+    }
+    match label.chars().next() {
+        None => Err(BadName::Empty),
+        Some(first @ ('-' | '_')) => Err(BadName::Beginning(first)),
+        Some(_) if label.len() > MAX_LABEL_BYTES => Err(BadName::LongLabel),
+        Some(_) => Ok(()),
+    }
+}
+
+/// Adds a label of a query to a path. On the wire a label may hold any bytes, even dots.
+fn extend(mut path: String, label: &[u8]) -> Option<String> {
+    let label = str::from_utf8(label).ok()?;
+    check_label(label).ok()?;
+    path.extend(label.chars().map(|it| it.to_ascii_lowercase()));
+    path.push('.');
+    Some(path)
+}
+
+fn address_at(path: &str) -> Option<IpAddr> {
+    let (parent, label) = path.strip_suffix('.')?.split_once('.')?;
+    if parent != ADDRESSES || label.contains('.') {
+        return None;
+    }
+    let parse = |separator| label.replace('-', separator).parse().ok();
+    parse(".").or_else(|| parse(":"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn domain() -> Domain {
+        "SD.example.".parse().expect("a domain")
+    }
+
+    #[test]
+    fn a_service_has_a_path_or_a_reason() {
+        let (longest_label, long_label) = ("a".repeat(63), "a".repeat(64));
+        let (longest, long) = ("a/".repeat(120) + "ab", "a/".repeat(120) + "abc");
+        for (service, expected) in [
+            ("api", Ok("api.")),
+            ("shop/Cart_v-2", Ok("shop.cart_v-2.")),
+            ("shop/api.v2", Ok("shop.v2.api.")),
+            ("addr", Ok("addr.")),
+            (&longest_label, Ok(&(longest_label.clone() + "."))),
+            (&longest, Ok(&(longest.replace('/', ".") + "."))),
+            ("", Err(BadName::Empty)),
+            ("shop//api", Err(BadName::Empty)),
+            ("api.", Err(BadName::Empty)),
+            ("my api", Err(BadName::Character(' '))),
+            ("café", Err(BadName::Character('é'))),
+            ("*", Err(BadName::Character('*'))),
+            ("_tcp/_api", Err(BadName::Beginning('_'))),
+            (&long_label, Err(BadName::LongLabel)),
+            (&long, Err(BadName::LongName(242))),
+            ("addr/10-0-0-1", Err(BadName::Reserved)),
+        ] {
+            let expected = expected.map(str::to_owned);
+            assert_eq!(domain().path_of(service), expected, "{service}");
+        }
+    }
+
+    #[test]
+    fn each_name_has_one_meaning() {
+        let path = str::to_owned;
+        for (name, expected) in [
+            ("example", Subject::Foreign),
+            ("api.xsd.example", Subject::Foreign),
+            ("sd.EXAMPLE", Subject::Apex),
+            ("Api.shop.sd.example", Subject::Service(path("shop.api."))),
+            ("_api._TCP.shop.sd.example", Subject::Srv(path("shop.api."))),
+            ("_api._udp.sd.example", Subject::Srv(path("api."))),
+            ("_tcp.shop.sd.example", Subject::Protocol(path("shop."))),
+            ("api._tcp.sd.example", Subject::Nothing),
+            ("a._api._tcp.sd.example", Subject::Nothing),
+            ("_._tcp.sd.example", Subject::Nothing),
+            ("*.sd.example", Subject::Nothing),
+            (
+                "1-2-3.addr.sd.example",
+                Subject::Service(path("addr.1-2-3.")),
+            ),
+        ] {
+            assert_eq!(domain().subject(&absolute(name)), expected, "{name}");
+        }
+        let dot_in_label = domain().name().prepend_label(&b"shop.api"[..]);
+        let dot_in_label = dot_in_label.expect("a label may hold any bytes");
+        assert_eq!(domain().subject(&dot_in_label), Subject::Nothing);
+    }
+
+    #[test]
+    fn the_name_of_an_address_leads_back_to_it_in_the_longest_domain() {
+        let longest = "a.".repeat(103) + "ab";
+        let too_long = format!("{longest}c").parse::<Domain>();
+        assert_eq!(too_long.err(), Some(BadName::LongName(208)));
+        let domain: Domain = longest.parse().expect("a domain");
+        for address in ["10.0.0.1", "::1", "fd00::", &["ffff"; 8].join(":")] {
+            let address = address.parse().expect("an address");
+            let name = domain.name_of(address);
+            assert_eq!(domain.subject(&name), Subject::Address(address), "{name}");
+        }
+    }
+}

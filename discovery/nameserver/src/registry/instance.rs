@@ -1,0 +1,32 @@
+//! What the nameserver keeps of one key of the registry. It shares no memory with the message that brought the key.
+
+use keystead_client::Endpoint;
+
+use super::location::{BadAddress, Location};
+
+/// One registration of an endpoint.
+#[derive(Debug)]
+pub(crate) struct Instance {
+    pub address: Box<str>,
+    pub location: Result<Location, BadAddress>,
+    pub is_healthy: bool,
+    pub weight: f64,
+    /// The metadata as JSON text, which takes a tenth of the memory of its parsed form. Empty unless it is an object.
+    pub metadata: Box<str>,
+    /// The revision at which the key was last written.
+    pub revision: i64,
+}
+
+impl Instance {
+    pub(super) fn new(endpoint: &Endpoint, is_healthy: bool, revision: i64) -> Instance {
+        let object = Some(&endpoint.metadata).filter(|it| it.is_object());
+        Instance {
+            address: endpoint.address.as_str().into(),
+            location: endpoint.address.parse(),
+            is_healthy,
+            weight: endpoint.weight(),
+            metadata: object.map_or_else(Box::default, |it| it.to_string().as_str().into()),
+            revision,
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Finds the host and the port in an endpoint's address, which may be any text. It looks up no name.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
+use std::str::FromStr;
+
+use crate::domain::{BadName, check_host_name};
+
+/// Where an endpoint listens.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Location {
+    pub host: Host,
+    pub port: Option<u16>,
+    pub is_https: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Host {
+    Ip(IpAddr),
+    /// A checked name in lower case. It has a final dot only if the address had one.
+    Name(Box<str>),
+}
+
+/// Why an address names no host that others can reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum BadAddress {
+    #[error("the address names a Unix socket")]
+    UnixSocket,
+    #[error("the address names no particular host")]
+    NoHost,
+    #[error("the port is not a number from 1 to 65535")]
+    Port,
+    #[error("the host is not a valid IP address")]
+    Ip,
+    #[error("the host is not a valid name: {0}")]
+    Name(BadName),
+}
+
+impl FromStr for Location {
+    type Err = BadAddress;
+
+    fn from_str(address: &str) -> Result<Location, BadAddress> {
+        let address = address.to_ascii_lowercase();
+        if address.starts_with("unix:") || address.starts_with("unix-abstract:") {
+            return Err(BadAddress::UnixSocket);
+        }
+        let (scheme, rest) = address.split_once("://").unwrap_or(("", &address));
+        let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
+        let (host, port) = split_port(authority.rsplit('@').next().unwrap_or(authority));
+        let port = match (port, scheme) {
+            (Some(port), _) => Some(parse_port(port)?),
+            (None, "http" | "ws") => Some(80),
+            (None, "https" | "wss") => Some(443),
+            (None, _) => None,
+        };
+        Ok(Location {
+            host: parse_host(host)?,
+            port,
+            is_https: scheme == "https",
+        })
+    }
+}
+
+/// Writes `HOST:PORT`, or only the host.
+impl fmt::Display for Location {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.host {
+            Host::Ip(IpAddr::V4(address)) => write!(formatter, "{address}")?,
+            Host::Ip(IpAddr::V6(address)) => write!(formatter, "[{address}]")?,
+            Host::Name(name) => formatter.write_str(name)?,
+        }
+        self.port.map_or(Ok(()), |it| write!(formatter, ":{it}"))
+    }
+}
+
+fn split_port(authority: &str) -> (&str, Option<&str>) {
+    let is_only_ipv6 = authority.ends_with(']') || authority.parse::<Ipv6Addr>().is_ok();
+    match authority.rsplit_once(':') {
+        Some((host, port)) if !is_only_ipv6 => (host, Some(port)),
+        _ => (authority, None),
+    }
+}
+
+fn parse_port(port: &str) -> Result<u16, BadAddress> {
+    let number = port.parse().ok();
+    number.filter(|&it| it != 0).ok_or(BadAddress::Port)
+}
+
+fn parse_host(host: &str) -> Result<Host, BadAddress> {
+    let in_brackets = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    if let Ok(address) = in_brackets.unwrap_or(host).parse::<IpAddr>() {
+        return match address.to_canonical() {
+            address if address.is_unspecified() => Err(BadAddress::NoHost),
+            address => Ok(Host::Ip(address)),
+        };
+    }
+    if host.is_empty() {
+        return Err(BadAddress::NoHost);
+    }
+    if in_brackets.is_some() || host.bytes().all(|it| it == b'.' || it.is_ascii_digit()) {
+        return Err(BadAddress::Ip);
+    }
+    check_host_name(host.strip_suffix('.').unwrap_or(host)).map_err(BadAddress::Name)?;
+    Ok(Host::Name(host.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_has_a_location_or_a_reason() {
+        for (address, expected) in [
+            ("10.0.0.1:80", Ok("10.0.0.1:80")),
+            ("10.0.0.1", Ok("10.0.0.1")),
+            ("[FD00::1]:80", Ok("[fd00::1]:80")),
+            ("fd00::1", Ok("[fd00::1]")),
+            ("[::ffff:10.0.0.1]:80", Ok("10.0.0.1:80")),
+            ("Web-1.example.com.:80", Ok("web-1.example.com.:80")),
+            ("http://[fd00::1]/a:b", Ok("[fd00::1]:80")),
+            ("HTTPS://web?next=http://a@b", Ok("web:443")),
+            ("postgres://app:secret@db:5432/shop", Ok("db:5432")),
+            ("redis://cache", Ok("cache")),
+            ("unix:///run/api.sock", Err(BadAddress::UnixSocket)),
+            ("/run/api.sock", Err(BadAddress::NoHost)),
+            (":80", Err(BadAddress::NoHost)),
+            ("0.0.0.0:80", Err(BadAddress::NoHost)),
+            ("[::]:80", Err(BadAddress::NoHost)),
+            ("web:0", Err(BadAddress::Port)),
+            ("web:65536", Err(BadAddress::Port)),
+            ("web:http", Err(BadAddress::Port)),
+            ("10.0.0.256:80", Err(BadAddress::Ip)),
+            ("[fe80::1%eth0]:80", Err(BadAddress::Ip)),
+            ("a b:80", Err(BadAddress::Name(BadName::Character(' ')))),
+            ("web..:80", Err(BadAddress::Name(BadName::Empty))),
+        ] {
+            let found = address.parse::<Location>().map(|it| it.to_string());
+            assert_eq!(found, expected.map(str::to_owned), "{address}");
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Every key of the registry, grouped by service. It remembers which services changed, so that a change costs as much
+//! as its own service, however large the registry is.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem;
+use std::sync::Arc;
+
+use keystead_client::{KeyValue, RegistryEntry};
+
+use super::instance::Instance;
+use super::service::Service;
+use crate::domain::Domain;
+
+type Key = Arc<[u8]>;
+
+/// The keys below a prefix that hold endpoints.
+pub(super) struct Registrations {
+    prefix: Vec<u8>,
+    services: HashMap<Arc<str>, BTreeMap<Key, Arc<Instance>>>,
+    /// The service of each key. A deletion has no value, and the key alone does not tell where its address begins.
+    owners: HashMap<Key, Arc<str>>,
+    changed: BTreeSet<Arc<str>>,
+}
+
+impl Registrations {
+    pub(super) fn new(prefix: Vec<u8>) -> Registrations {
+        Registrations {
+            prefix,
+            services: HashMap::new(),
+            owners: HashMap::new(),
+            changed: BTreeSet::new(),
+        }
+    }
+
+    /// A value that is not an endpoint only removes what the key held before.
+    pub(super) fn put(&mut self, kv: &KeyValue) {
+        self.delete(&kv.key);
+        let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value) else {
+            return;
+        };
+        let name = entry.service.strip_prefix(self.prefix.as_slice());
+        let name = String::from_utf8_lossy(name.unwrap_or_default());
+        let known = self.services.get_key_value(name.as_ref());
+        let name = known.map_or_else(|| name.as_ref().into(), |(name, _)| Arc::clone(name));
+        let key = Key::from(&kv.key[..]);
+        let instance = Instance::new(&entry.endpoint, entry.failure.is_none(), kv.mod_revision);
+        let instances = self.services.entry(name.clone()).or_default();
+        instances.insert(key.clone(), Arc::new(instance));
+        self.owners.insert(key, name.clone());
+        self.changed.insert(name);
+    }
+
+    pub(super) fn delete(&mut self, key: &[u8]) {
+        let Some(name) = self.owners.remove(key) else {
+            return;
+        };
+        if let Some(instances) = self.services.get_mut(&name) {
+            instances.remove(key);
+            if instances.is_empty() {
+                self.services.remove(&name);
+            }
+        }
+        self.changed.insert(name);
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.owners.clear();
+        let names = self.services.drain().map(|(name, _)| name);
+        self.changed.extend(names);
+    }
+
+    /// The services that changed since the last call. One that is gone has no instances.
+    pub(super) fn take_changed(&mut self, domain: &Domain) -> Vec<Service> {
+        let changed = mem::take(&mut self.changed).into_iter();
+        let service = |name: Arc<str>| {
+            let instances = self.services.get(&name).into_iter();
+            let instances = instances.flat_map(BTreeMap::values).cloned().collect();
+            Service::new(name, instances, domain)
+        };
+        changed.map(service).collect()
+    }
+}

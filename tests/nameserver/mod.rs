@@ -1,0 +1,89 @@
+//! `keystead dns` with the programs that use it. `process` runs the command, and `dig` asks it.
+
+mod dig;
+mod haproxy;
+mod outages;
+mod process;
+mod prometheus;
+mod records;
+mod start;
+mod transport;
+
+use std::env;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use keystead_client::{CallOptions, Client, ConnectOptions};
+use keystead_tests::{Kind, Server, skip};
+use serde_json::{Value, json};
+
+/// The time limit of each step, with room for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs a test on a new Keystead and a new etcd, at the same time.
+async fn on_each(test: impl AsyncFn(&mut Server)) {
+    let run = async |kind| {
+        if let Some(mut server) = Server::start(kind, &["--bcrypt-cost", "4"], &[]).await {
+            test(&mut server).await;
+        }
+    };
+    futures::future::join_all([Kind::Keystead, Kind::Etcd].map(run)).await;
+}
+
+fn connect_options(server: &Server) -> ConnectOptions {
+    ConnectOptions {
+        call: CallOptions {
+            deadline: TIMEOUT,
+            ..CallOptions::default()
+        },
+        wait_for_server: true,
+        keepalive_timeout: TIMEOUT,
+        ..ConnectOptions::new([server.address().to_string()])
+    }
+}
+
+fn client(server: &Server) -> Client {
+    Client::lazy(connect_options(server)).expect("an address is an endpoint")
+}
+
+/// Writes a key below `services/`, and returns the revision.
+async fn put(client: &Client, key: &str, value: Value) -> i64 {
+    let put = client.put(format!("services/{key}"), value.to_string());
+    put.await.expect("a write").header.revision
+}
+
+async fn delete(client: &Client, key: &str) -> i64 {
+    let delete = client.delete(format!("services/{key}"));
+    delete.await.expect("a deletion").header.revision
+}
+
+/// Adds an endpoint as Go's library does, without a lease.
+async fn add(client: &Client, service: &str, address: &str, metadata: Value) -> i64 {
+    let value = json!({"Op": 0, "Addr": address, "Metadata": metadata});
+    put(client, &format!("{service}/{address}"), value).await
+}
+
+/// Adds an endpoint whose health check fails.
+async fn add_failing(client: &Client, service: &str, address: &str) -> i64 {
+    let value = json!({"Op": "failing", "Address": address, "Reason": "refused", "Since": 1});
+    put(client, &format!("{service}#failing/{address}#1"), value).await
+}
+
+/// Finds a program, or reports a skip.
+fn installed(name: &str) -> Option<PathBuf> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let folders = env::split_paths(&path).chain(["/usr/sbin".into()]);
+    let found = folders.map(|it| it.join(name)).find(|it| it.exists());
+    if found.is_none() {
+        skip(&format!("{name} is not installed"));
+    }
+    found
+}
+
+/// The first block in this language on the manual's page.
+fn recipe(language: &str) -> &'static str {
+    let page = include_str!("../../docs/dns.md");
+    let block = page.split_once(&format!("```{language}\n"));
+    let block = block.and_then(|(_, rest)| rest.split_once("```"));
+    block.expect("the page has such a block").0
+}

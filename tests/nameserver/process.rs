@@ -1,0 +1,141 @@
+//! Programs that end with their test, and the nameserver as one of them.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::net::SocketAddr;
+use std::process::{Child, Command, ExitStatus, Stdio};
+
+use http::Request;
+use keystead_tests::{Server, eventually, free_address, http, keystead};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tempfile::NamedTempFile;
+use tokio::net::TcpStream;
+
+/// A running program. Its output is printed if the test fails.
+pub struct Process {
+    child: Child,
+    log: NamedTempFile,
+}
+
+impl Process {
+    pub fn start(program: impl AsRef<OsStr>, arguments: &[&str]) -> Process {
+        let log = NamedTempFile::new().expect("a temporary file");
+        let output = || log.as_file().try_clone().expect("a descriptor");
+        // With setpriv, the kernel kills the program if the test process dies.
+        let child = Command::new("setpriv")
+            .args(["--pdeathsig", "KILL"])
+            .arg(program)
+            .args(arguments)
+            .stdin(Stdio::null())
+            .stdout(output())
+            .stderr(output())
+            .spawn();
+        let child = child.expect("the program starts");
+        Process { child, log }
+    }
+
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.log.path()).expect("the log is text")
+    }
+
+    /// Waits until the log contains `text`.
+    pub async fn logs(&self, text: &str) {
+        eventually(text, async || self.log().contains(text).then_some(())).await;
+    }
+
+    /// Waits until the program accepts connections.
+    pub async fn listens(&mut self, address: SocketAddr) {
+        eventually("the program to listen", async || {
+            assert_eq!(self.child.try_wait().expect("its status"), None);
+            TcpStream::connect(address).await.ok()
+        })
+        .await;
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("the program runs");
+    }
+
+    pub async fn ended(&mut self) -> ExitStatus {
+        let status = async || self.child.try_wait().expect("its status");
+        eventually("the program's end", status).await
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if std::thread::panicking() {
+            println!("{}", self.log());
+        }
+    }
+}
+
+/// A running `keystead dns`.
+pub struct Nameserver {
+    pub process: Process,
+    pub dns: SocketAddr,
+    pub http: SocketAddr,
+}
+
+impl Nameserver {
+    /// Starts the command with further arguments, and waits until it listens.
+    pub async fn start(server: &Server, arguments: &[&str]) -> Nameserver {
+        let (dns, http) = (free_address(), free_address());
+        let addresses = [
+            format!("--endpoints={}", server.address()),
+            format!("--listen={dns}"),
+            format!("--http={http}"),
+        ];
+        let addresses = addresses.each_ref().map(String::as_str);
+        let mut process =
+            Process::start(keystead(), &[&["dns"], &addresses[..], arguments].concat());
+        process.listens(http).await;
+        Nameserver { process, dns, http }
+    }
+
+    /// Starts the command, and waits until it has read the registry.
+    pub async fn ready(server: &Server, arguments: &[&str]) -> Nameserver {
+        let nameserver = Nameserver::start(server, arguments).await;
+        nameserver.reaches(1).await;
+        nameserver
+    }
+
+    /// Waits until the answers include `revision`.
+    pub async fn reaches(&self, revision: i64) {
+        eventually("the revision", async || {
+            let reached = self.json("/health").await["revision"].as_i64();
+            reached.filter(|&reached| reached >= revision)
+        })
+        .await;
+    }
+
+    /// Waits until `/health` reports this state.
+    pub async fn becomes(&self, state: &str) {
+        let has_state = async || (self.json("/health").await["state"] == state).then_some(());
+        eventually(state, has_state).await;
+    }
+
+    pub async fn json(&self, path: &str) -> Value {
+        serde_json::from_str(&get(self.http, path).await.1).expect("the answer is JSON")
+    }
+
+    /// The value of a series, which is named without the common prefix.
+    pub async fn metric(&self, series: &str) -> f64 {
+        let (_, text) = get(self.http, "/metrics").await;
+        let start = format!("keystead_dns_{series} ");
+        let value = text
+            .lines()
+            .find_map(|it| it.strip_prefix(&start)?.parse().ok());
+        value.unwrap_or_else(|| panic!("{series} is missing from {text}"))
+    }
+}
+
+/// The status and the body of the answer.
+pub async fn get(server: SocketAddr, path: &str) -> (u16, String) {
+    let answer = http(server, Request::get(path), "").await;
+    let status = answer.head()[..3].parse().expect("a status");
+    (status, answer.text().await)
+}
