@@ -50,9 +50,6 @@ class Terminal:
         """Presses the key, types the command or waits for the output that this line of a page shows."""
         if line in KEYS:
             os.write(self._descriptor, KEYS[line])
-            # The page's next step may stop the member, which this program needs until it has ended.
-            if line == "^C":
-                self.wait_for_prompt()
         elif line.startswith(f"{PROMPT} "):
             command = line.removeprefix(f"{PROMPT} ")
             self.wait_for_prompt()

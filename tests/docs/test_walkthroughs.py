@@ -16,6 +16,8 @@ import pytest
 from terminal import Terminal
 
 REPOSITORY = Path(__file__).parents[2]
+# The port of the tutorial's web server.
+WEB_PORT = "8000"
 
 
 class Reader:
@@ -28,7 +30,7 @@ class Reader:
         self._directory.mkdir()
         installed = Path(sys.executable).parent
         (home / "keystead").symlink_to(Path(os.environ.get("KEYSTEAD_BIN", installed / "keystead")).resolve())
-        client, peer = self._reserve_url(), self._reserve_url()
+        client, peer = (f"http://127.0.0.1:{self._reserve_port()}" for _ in range(2))
         self._environment = {
             "PATH": f"{home}:{installed}:{os.environ['PATH']}",
             "LC_ALL": "C.UTF-8",
@@ -44,6 +46,7 @@ class Reader:
 
     def follow(self, page: str) -> None:
         """Saves the page's programs and types its commands."""
+        page = page.replace(WEB_PORT, str(self._reserve_port()))
         blocks = re.findall(r"^```(\w*)\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
         assert {language for language, _ in blocks} - {"sh", "python"} == {"console"}
         for language, text in blocks:
@@ -54,6 +57,9 @@ class Reader:
             elif language == "console":
                 for line in lines:
                     self.terminal(name).follow(line)
+                # The page's next step may stop the member, which an interrupted program needs until it has ended.
+                if "^C" in text.rpartition("$ ")[2]:
+                    self.terminal(name).wait_for_prompt()
 
     def terminal(self, name: str) -> Terminal:
         """Returns the terminal with this name, and opens it if it is new."""
@@ -67,12 +73,12 @@ class Reader:
         for terminal in self._terminals.values():
             terminal.wait_for_prompt()
 
-    def _reserve_url(self) -> str:
-        """The member can bind the port because this socket does not listen. The kernel gives it to no other program."""
+    def _reserve_port(self) -> int:
+        """A server can bind the port because this socket does not listen. The kernel gives it to no other program."""
         reserved = self._cleanup.enter_context(socket.socket())
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))
-        return f"http://127.0.0.1:{reserved.getsockname()[1]}"
+        return int(reserved.getsockname()[1])
 
 
 @pytest.fixture
