@@ -109,6 +109,21 @@ fn suggest(definition: &Command, args: &[OsString], error: &mut clap::Error) {
         if let Some(name) = nearest_command(command, unknown) {
             let suggestion = ContextValue::Strings(vec![name.to_owned()]);
             error.insert(ContextKind::SuggestedSubcommand, suggestion);
+        } else if let Some(ContextValue::Strings(mut names)) =
+            error.remove(ContextKind::SuggestedSubcommand)
+        {
+            // Clap also suggests the abbreviations that are aliases.
+            names.retain(|name| {
+                command
+                    .find_subcommand(name)
+                    .is_none_or(|found| found.get_name() == name)
+            });
+            if !names.is_empty() {
+                error.insert(
+                    ContextKind::SuggestedSubcommand,
+                    ContextValue::Strings(names),
+                );
+            }
         }
     } else if error.get(ContextKind::SuggestedArg).is_none()
         && let Some(unknown) = unknown.strip_prefix("--")
@@ -159,6 +174,7 @@ mod tests {
             ("member ls", "'list'"),
             ("lease grnt 5", "'grant'"),
             ("--hex member lits", "'list'"),
+            ("re", "'register', 'resolve'\n"),
             ("frobnicate", ""),
             ("lock --tyr x", "'--try'"),
             ("get k --limti 3", "'--limit'"),

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::Duration;
 
 use keystead_client::serde_json::{self, Value, json};
@@ -94,14 +94,29 @@ async fn json_of(server: &Server, line: &str) -> Value {
     serde_json::from_str(&output).expect(&errors)
 }
 
-/// Starts an HTTP server that answers with `status`, and returns its URL.
-async fn health_page(status: Arc<AtomicU16>) -> String {
+/// What a health page answers, and how often it has answered so.
+#[derive(Default)]
+struct Health {
+    status: AtomicU16,
+    answers: AtomicU32,
+}
+
+impl Health {
+    fn set(&self, status: u16) {
+        self.status.store(status, Ordering::Relaxed);
+        self.answers.store(0, Ordering::Relaxed);
+    }
+}
+
+/// Starts an HTTP server, and returns its URL.
+async fn health_page(health: Arc<Health>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("it is bound");
     tokio::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
             let _ = socket.read(&mut [0; 4096]).await;
-            let status = status.load(Ordering::Relaxed);
+            let status = health.status.load(Ordering::Relaxed);
+            health.answers.fetch_add(1, Ordering::Relaxed);
             let answer = format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
             let _ = socket.write_all(answer.as_bytes()).await;
         }
@@ -112,13 +127,16 @@ async fn health_page(status: Arc<AtomicU16>) -> String {
 #[tokio::test]
 async fn an_address_follows_its_check_and_the_reason_can_be_read() {
     on_each(async |server| {
-        let status = Arc::new(AtomicU16::new(503));
-        let url = health_page(status.clone()).await;
+        let health = Arc::new(Health::default());
+        health.set(503);
+        let url = health_page(health.clone()).await;
         let reason = format!("{url}: status 503 Service Unavailable");
         let mut watch = Running::start(&mut command(server, ["resolve", "svc/api", "--watch"]));
         watch.prints(&[""]).await;
         let options = r#"--metadata {"zone":"a"} --check-interval 50ms --check-timeout 2m"#;
-        let options = format!("{REGISTER} {options} --check {url}");
+        let options = format!(
+            "{REGISTER} {options} --check {url} --failure-threshold 6 --success-threshold 4"
+        );
         let mut register = Running::start(&mut command(server, options.split(' ')));
         register.reports(&format!("a:1 is failing: {reason}")).await;
 
@@ -133,14 +151,16 @@ async fn an_address_follows_its_check_and_the_reason_can_be_read() {
         let counted = line(0, "svc/api, 0 healthy, 1 failing\n", "");
         assert_eq!(run(server, "services").await, counted);
 
-        status.store(200, Ordering::Relaxed);
+        health.set(200);
         register.reports("registered a:1 in svc/api").await;
+        assert!(health.answers.load(Ordering::Relaxed) >= 4);
         watch.prints(&["a:1", ""]).await;
         let endpoints = json!([{"address": "a:1", "metadata": {"zone": "a"}}]);
         assert_eq!(json_of(server, "resolve svc/api").await, endpoints);
 
-        status.store(503, Ordering::Relaxed);
+        health.set(503);
         watch.prints(&[""]).await;
+        assert!(health.answers.load(Ordering::Relaxed) >= 6);
         let all = json_of(server, "resolve svc/api --all").await;
         assert_eq!(all[0]["reason"], reason);
         assert_eq!(all[0]["pid"], register.pid().as_raw_pid());
@@ -156,6 +176,20 @@ async fn an_address_follows_its_check_and_the_reason_can_be_read() {
         );
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_check_that_hangs_fails_at_its_timeout() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = silent.local_addr().expect("it is bound");
+    let line = format!("{REGISTER} --check http://{address} --check-timeout 70ms");
+    let mut running = Running::start(&mut command(&server, line.split(' ')));
+    running
+        .reports("a:1 is failing: the check did not finish within 70ms")
+        .await;
 }
 
 #[tokio::test]

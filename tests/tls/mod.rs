@@ -1,6 +1,7 @@
 //! Servers with certificates, tested with etcdctl and the Rust client. Tests whose flags exist in etcd run there, too,
 //! and expect the same.
 
+mod checks;
 mod clients;
 mod handshake_errors;
 mod http;

@@ -110,11 +110,15 @@ impl Presence {
         let Some(registration) = &self.registration else {
             return;
         };
+        let was_lost = matches!(registration.state(), RegistrationState::Lost(_));
         let withdrawn = registration.withdraw().await;
         self.registration = None;
         self.is_abandoned = withdrawn.is_err();
         let address = &self.register.endpoint.address;
         notice(&match withdrawn {
+            Ok(()) if was_lost => {
+                format!("{address} may stay until the cluster ends its lost lease")
+            }
             Ok(()) => format!("withdrew {address}"),
             Err(error) => format!("{address} stays until its lease expires: {}", error.message),
         });
