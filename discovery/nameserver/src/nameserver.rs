@@ -44,7 +44,7 @@ pub struct Nameserver {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// The services below this prefix are served, under the rest of their names. A final slash is added if it is missing.
+    /// The services below this prefix are served, under the rest of their names. A missing final slash is added.
     pub prefix: Vec<u8>,
     /// The domain of the services.
     pub domain: Domain,

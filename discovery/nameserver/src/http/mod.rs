@@ -25,7 +25,7 @@ use crate::registry::{Catalog, Freshness, SharedCatalog};
 const MAX_CONNECTIONS: usize = 256;
 /// The time to send a request's headers, which includes the idle time before them. Prometheus asks every minute.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(120);
-/// The most that a connection buffers, and so the limit for a request's headers.
+/// A connection reads no more headers once it has buffered this much.
 const BUFFER_BYTES: usize = 64 << 10;
 
 const JSON: &str = "application/json";
