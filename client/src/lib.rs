@@ -152,7 +152,8 @@
 //! # Service registry
 //!
 //! Services registered here are also found by Go's gRPC resolver, and the other way around. A registration is renewed
-//! after its session was lost.
+//! after its session was lost. With a [`Check`], an endpoint is registered only while it is healthy: see
+//! [`Client::register_checked`].
 //!
 //! ```
 //! # use keystead_client::*;
@@ -213,7 +214,8 @@
 //! sessions. For logs, the client uses the crate `tracing`. Each call runs in a span `call` at level debug with the
 //! field `rpc`, such as `/etcdserverpb.KV/Put`. Events of connections, streams and sessions have the field `endpoint`
 //! or `error`. Their level is debug, or info when an endpoint is ejected. It is warn when a server does not answer a
-//! ping, a cluster was restored, a cache stopped, the session of a registration was lost, or TLS files cannot be used.
+//! ping, a cluster was restored, a cache stopped, an endpoint left the service registry without being withdrawn, or TLS
+//! files cannot be used.
 //!
 //! # Memory
 //!

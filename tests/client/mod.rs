@@ -10,6 +10,7 @@ mod endpoints;
 mod faults;
 mod go;
 mod grpc_proxy;
+mod health_checks;
 mod job;
 mod kill;
 mod kv;

@@ -466,7 +466,7 @@ async fn stored(client: &Client, prefix: &'static str) -> HashMap<String, i64> {
     stored
 }
 
-fn copy_directory(from: &Path, to: &Path) {
+pub(super) fn copy_directory(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(copied.expect("cp is part of every system").success());
 }

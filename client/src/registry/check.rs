@@ -57,8 +57,8 @@ pub(super) enum Verdict {
 }
 
 impl Check {
-    /// A check that calls `probe`, which returns the reason if the endpoint is not healthy. A panic counts as a failure.
-    /// At the timeout the future is dropped. It must not block its thread: see [`Check::blocking`].
+    /// A check that calls `probe`, which returns the reason if the endpoint is not healthy. A panic counts as a
+    /// failure. At the timeout the future is dropped. It must not block its thread: see [`Check::blocking`].
     pub fn new<F>(probe: impl Fn() -> F + Send + Sync + 'static) -> Check
     where
         F: Future<Output = Result<(), String>> + Send + 'static,

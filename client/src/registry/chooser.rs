@@ -1,4 +1,4 @@
-//! Chooses an endpoint for a request, by reported failures, weights and zones. This file does no I/O and reads no clock.
+//! Chooses an endpoint for a request, by reported failures, weights and zones. It does no I/O and reads no clock.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! The keys of one registration on one session: writes them, follows them, and tells what the registry holds.
 //!
-//! A claim takes the address's plain key if that is free, and otherwise a further key, until the plain one is free. Every
-//! write requires that both keys are as the claim last saw them, and reads them again. So a write may be repeated, and
-//! never replaces or deletes the key of another registration. Only a user who may not read the keys writes blindly.
+//! A claim takes the address's plain key if that is free, and otherwise a further key, until the plain one is free.
+//! Every write requires that both keys are as the claim last saw them, and reads them again. So a write may be
+//! repeated, and never replaces or deletes the key of another registration. Only a user with too few permissions for
+//! that writes blindly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +12,9 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::time::{Instant, sleep};
 
-use super::endpoint::Endpoint;
 use super::entry::{self, CheckFailure};
+use super::reason::Reason;
+use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
@@ -21,7 +23,6 @@ use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::Range;
 use crate::lock::queue_entry::{LATE_APPLY_LIMIT, is_transient};
-use crate::process::Process;
 use crate::session::clock::Moment;
 use crate::session::names::Name;
 use crate::session::task::SessionHandle;
@@ -31,9 +32,9 @@ use crate::watch::Watch;
 use crate::watch::notice::{Event, EventKind, Notice, ResetCause};
 use crate::watch::watcher::Watcher;
 
-/// The shortest time between two writes of a failing endpoint's reason. Reasons often contain a time or a counter, and
-/// many endpoints fail together.
-const REASON_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a claim whose key is gone waits before it asks for its lease again. A member can report the deletions of a
+/// revoked lease a moment before the leader has forgotten that lease.
+const REVOKE_LAG: Duration = Duration::from_millis(200);
 
 /// One registration on one session.
 pub(super) struct Claim {
@@ -57,14 +58,6 @@ pub(super) struct Claim {
     /// The user may not read the keys or write a further one, so the claim has overwritten the plain key.
     blind: bool,
     watcher: Option<Watcher>,
-}
-
-/// What is registered, and by which process.
-#[derive(Clone)]
-pub(super) struct Subject {
-    pub(super) service: Bytes,
-    pub(super) endpoint: Endpoint,
-    process: Process,
 }
 
 /// What the registry should hold.
@@ -93,32 +86,12 @@ struct Slot {
     seen: Option<KeyValue>,
 }
 
-/// The key that tells why the endpoint is failing.
-struct Reason {
-    key: Bytes,
-    may_exist: bool,
-    /// The failure that was last stored or refused, and when.
-    written: Option<(CheckFailure, Instant)>,
-    warned: bool,
-}
-
-impl Subject {
-    /// # Errors
-    /// `InvalidArgument`: resolvers would skip the endpoint.
-    pub(super) fn new(service: Bytes, endpoint: Endpoint, process: Process) -> Result<Subject> {
-        if endpoint.address.is_empty() {
-            return Err(Error::invalid("an endpoint's address must not be empty"));
+impl<'a> Goal<'a> {
+    fn failure(self) -> Option<&'a CheckFailure> {
+        match self {
+            Goal::Failing(failure) => Some(failure),
+            Goal::Healthy | Goal::Absent => None,
         }
-        if entry::healthy_endpoint(&entry::encode(&endpoint, &process, 0)).is_none() {
-            return Err(Error::invalid(
-                "an endpoint's metadata is nested too deeply",
-            ));
-        }
-        Ok(Subject {
-            service,
-            endpoint,
-            process,
-        })
     }
 }
 
@@ -130,17 +103,11 @@ impl Claim {
         session: Arc<SessionHandle>,
         former_leases: Vec<i64>,
     ) -> Claim {
-        let plain = entry::key(&subject.service, &subject.endpoint.address);
+        let plain = subject.key();
         let name = session.names().take(join(&plain, b"#"));
         let further = name.key(session.validity().lease());
-        let address_and_id = &further[entry::prefix(&subject.service).len()..];
         Claim {
-            reason: Reason {
-                key: join(&entry::failing_prefix(&subject.service), address_and_id),
-                may_exist: false,
-                written: None,
-                warned: false,
-            },
+            reason: Reason::new(subject.failing_key(&further)),
             plain: Slot {
                 key: plain,
                 seen: None,
@@ -267,6 +234,8 @@ impl Claim {
         loop {
             if self.hold == Hold::Vanished && goal != Goal::Absent {
                 self.check_lease().await?;
+                sleep(REVOKE_LAG).await;
+                self.check_lease().await?;
                 self.hold = Hold::Removed;
             }
             let goal = if self.hold == Hold::Removed {
@@ -280,7 +249,9 @@ impl Claim {
             writes.extend(reason_write.filter(|_| refusal.is_none()));
             let only_reads = writes.is_empty();
             if !only_reads || self.stale {
-                self.reason.may_exist |= has_reason;
+                if has_reason {
+                    self.reason.forget();
+                }
                 match self.commit(writes).await {
                     Ok(true) if !only_reads => {}
                     Ok(_) => continue,
@@ -293,7 +264,7 @@ impl Claim {
                 }
             }
             if has_reason {
-                self.reason_written(goal, refusal);
+                self.reason.record(goal.failure(), refusal, Instant::now());
             }
             return Ok(());
         }
@@ -319,31 +290,13 @@ impl Claim {
     }
 
     fn reason_write(&self, goal: Goal<'_>) -> Option<Op> {
-        let Goal::Failing(failure) = goal else {
-            return self.reason.may_exist.then(|| delete(&self.reason.key));
-        };
-        let due = self.reason.written.as_ref().is_none_or(|(written, at)| {
-            written.since != failure.since
-                || (written.reason != failure.reason && at.elapsed() >= REASON_INTERVAL)
-        });
-        due.then(|| {
-            let value =
-                entry::encode_failing(&self.subject.endpoint, &self.subject.process, failure);
-            Op::Put(self.put(&self.reason.key, value))
-        })
-    }
-
-    fn reason_written(&mut self, goal: Goal<'_>, refusal: Option<Error>) {
-        let reason = &mut self.reason;
-        reason.written = match goal {
-            Goal::Failing(failure) => Some((failure.clone(), Instant::now())),
-            Goal::Healthy | Goal::Absent => None,
-        };
-        reason.may_exist = reason.written.is_some();
-        if let Some(error) = refusal.filter(|_| !reason.warned) {
-            reason.warned = true;
-            tracing::warn!(key = ?reason.key, %error, "could not store why an endpoint is failing");
-        }
+        let (key, failure) = (&self.reason.key, goal.failure());
+        self.reason
+            .is_due(failure, Instant::now())
+            .then(|| match failure {
+                Some(failure) => Op::Put(self.put(key, self.subject.failing_value(failure))),
+                None => delete(key),
+            })
     }
 
     /// Applies `writes` if the slots have not changed, and reads them. Returns whether they had not changed.
@@ -376,7 +329,7 @@ impl Claim {
         Ok(answer.succeeded)
     }
 
-    /// Sends a transaction. A write counts as unknown until its answer says otherwise, because the future may be dropped.
+    /// Sends a transaction. A write counts as unknown until it is answered, because the future may be dropped.
     async fn send(&mut self, txn: Txn) -> Result<TxnResult> {
         let before = (self.unknown_write, self.stale);
         let writes = !txn.only_reads();
@@ -471,7 +424,7 @@ impl Claim {
 
     /// After a restore, a missing key was not deleted on purpose, and must be written again.
     fn forget_writes(&mut self) {
-        self.reason.written = None;
+        self.reason.forget();
         if self.hold != Hold::Removed {
             self.hold = Hold::None;
         }
@@ -495,12 +448,8 @@ impl Claim {
     }
 
     fn own_healthy_key(&self) -> Option<&KeyValue> {
-        let address = &self.subject.endpoint.address;
-        let has_address = |kv: &KeyValue| {
-            entry::healthy_endpoint(&kv.value).is_some_and(|it| it.address == *address)
-        };
         let mut seen = self.plain.seen.iter().chain(&self.further.seen);
-        seen.find(|kv| self.owns(kv) && has_address(kv))
+        seen.find(|kv| self.owns(kv) && self.subject.is_offered_by(&kv.value))
     }
 
     fn owns(&self, kv: &KeyValue) -> bool {
@@ -509,10 +458,7 @@ impl Claim {
     }
 
     fn healthy_put(&self, slot: &Slot) -> Put {
-        let Subject {
-            endpoint, process, ..
-        } = &self.subject;
-        self.put(&slot.key, entry::encode(endpoint, process, self.sibling()))
+        self.put(&slot.key, self.subject.healthy_value(self.sibling()))
     }
 
     fn put(&self, key: &Bytes, value: Bytes) -> Put {

@@ -7,15 +7,17 @@
 //! ```
 //!
 //! `entry` defines the stored form of an `endpoint`. Each `registration` has a `task`, which decides what the registry
-//! should hold, and a `claim` for each session, which writes and follows the keys.
+//! should hold, and a `claim` for each session, which writes and follows the keys of its `subject` and its `reason`.
 
 pub(crate) mod check;
 pub(crate) mod chooser;
 mod claim;
 pub(crate) mod endpoint;
 pub(crate) mod entry;
+mod reason;
 pub(crate) mod registration;
 pub(crate) mod resolver;
 pub(crate) mod services;
 pub(crate) mod state;
+mod subject;
 mod task;

@@ -8,10 +8,10 @@ use tokio::time::{sleep, timeout};
 use tonic::Code;
 
 use super::check::{Check, Verdict};
-use super::claim::Subject;
 use super::endpoint::Endpoint;
-use super::entry::{self, CheckFailure};
+use super::entry::CheckFailure;
 use super::state::RegistrationState;
+use super::subject::Subject;
 use super::task::RegistrationTask;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
@@ -127,7 +127,7 @@ impl Client {
         check: Option<Check>,
     ) -> Result<Registration> {
         let subject = Subject::new(register.service, register.endpoint, self.process())?;
-        let key = entry::key(&subject.service, &subject.endpoint.address);
+        let key = subject.key();
         let (judge, verdicts) = watch::channel(match &check {
             Some(check) => Verdict::of(check.run().await),
             None => Verdict::Healthy,

@@ -6,14 +6,13 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
 
 use super::check::Verdict;
-use super::claim::{Claim, Goal, Hold, Subject};
-use super::entry;
+use super::claim::{Claim, Goal, Hold};
 use super::state::RegistrationState;
+use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
@@ -134,7 +133,8 @@ impl RegistrationTask {
             if lost.is_none() || session.is_closed() {
                 return ControlFlow::Break(());
             }
-            tracing::warn!(key = ?self.key(), %loss, "the session of a registration was lost; registering again");
+            let key = self.subject.key();
+            tracing::warn!(?key, %loss, "the session of a registration was lost; registering again");
             self.loss = Some(loss);
             self.lost_sessions.push(session);
         }
@@ -194,10 +194,10 @@ impl RegistrationTask {
             return ControlFlow::Break(());
         }
         if transient || self.warned || error.kind == Kind::LeaseNotFound {
-            tracing::debug!(key = ?self.key(), %error, "could not update a registration; retrying");
+            tracing::debug!(key = ?self.subject.key(), %error, "could not update a registration; retrying");
         } else {
             self.warned = true;
-            tracing::warn!(key = ?self.key(), %error, "the server refused to update a registration; retrying");
+            tracing::warn!(key = ?self.subject.key(), %error, "the server refused to update a registration; retrying");
         }
         self.failures = self.failures.saturating_add(1);
         sleep(ATTEMPTS.after(self.failures)).await;
@@ -211,7 +211,7 @@ impl RegistrationTask {
     }
 
     fn log(&self, before: RegistrationState, state: RegistrationState, verdict: &Verdict) {
-        let key = self.key();
+        let key = self.subject.key();
         match (before, state, verdict) {
             (_, RegistrationState::Removed, _) => {
                 tracing::warn!(?key, "another client has removed a registration")
@@ -224,9 +224,5 @@ impl RegistrationTask {
             }
             _ => {}
         }
-    }
-
-    fn key(&self) -> Bytes {
-        entry::key(&self.subject.service, &self.subject.endpoint.address)
     }
 }

@@ -3,11 +3,12 @@
 //
 //	concurrency -- ./keystead serve --data-dir DIR --listen-client-urls URL ...
 //
-// It prints a line for each passed check and exits with 1 after the first failure. Three other modes use a running server,
+// It prints a line for each passed check and exits with 1 after the first failure. Four other modes use a running server,
 // together with clients in other languages:
 //
 //	concurrency -endpoint URL -contend lock -workers 3 -rounds 20    uses the same lock, election or queue
 //	concurrency -endpoint URL -register SERVICE                      registers a service endpoint and finds the other client's
+//	concurrency -endpoint URL -resolve SERVICE                       prints the addresses that gRPC's resolver finds
 //	concurrency -endpoint URL -guard                                 writes under a lock until stdin is closed
 package main
 
@@ -35,6 +36,7 @@ var (
 	endpoint  = flag.String("endpoint", "http://127.0.0.1:2379", "the member's client URL")
 	contended = flag.String("contend", "", "the recipe to use: lock, election, rwlock, queue or barrier")
 	service   = flag.String("register", "", "the service for which to register an endpoint")
+	followed  = flag.String("resolve", "", "the service whose addresses to print")
 	workers   = flag.Int("workers", 3, "the number of concurrent workers")
 	guarded   = flag.Bool("guard", false, "write under a lock until stdin is closed")
 	rounds    = flag.Int("rounds", 20, "the number of rounds per worker")
@@ -54,6 +56,9 @@ func main() {
 			log.Fatalf("FAIL %v", err)
 		}
 		return
+	}
+	if *followed != "" {
+		log.Fatalf("FAIL %v", resolve(*followed))
 	}
 	if *guarded {
 		if err := guard(); err != nil {

@@ -6,11 +6,15 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
+	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
 	"go.etcd.io/etcd/client/v3/naming/resolver"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	gresolver "google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/serviceconfig"
 )
@@ -108,4 +112,50 @@ func register(service string) error {
 	}
 	_, err = client.Revoke(ctx, lease.ID)
 	return err
+}
+
+// resolve prints a line with the addresses each time that gRPC's resolver reports them. If their number has grown, it
+// first makes a call to the service through a balanced connection. It returns only after an error.
+func resolve(service string) error {
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{*endpoint}, Logger: zap.NewNop()})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	builder, err := resolver.NewBuilder(client)
+	if err != nil {
+		return err
+	}
+	balanced, err := grpc.NewClient("etcd:///"+service, grpc.WithResolvers(builder),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultServiceConfig(`{"loadBalancingPolicy":"round_robin"}`))
+	if err != nil {
+		return err
+	}
+	defer balanced.Close()
+	connection := &resolved{addresses: make(chan []string, 16)}
+	target := gresolver.Target{URL: url.URL{Scheme: "etcd", Path: "/" + service}}
+	resolver, err := builder.Build(target, connection, gresolver.BuildOptions{})
+	if err != nil {
+		return err
+	}
+	defer resolver.Close()
+	health := grpc_health_v1.NewHealthClient(balanced)
+	known := 0
+	for {
+		select {
+		case addresses := <-connection.addresses:
+			if len(addresses) > known {
+				if _, err := health.Check(ctx, &grpc_health_v1.HealthCheckRequest{}, grpc.WaitForReady(true)); err != nil {
+					return err
+				}
+			}
+			known = len(addresses)
+			fmt.Println(strings.Join(addresses, " "))
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }

@@ -1,0 +1,63 @@
+//! What a registration registers, and the keys and values that follow from it.
+
+use bytes::Bytes;
+
+use super::endpoint::Endpoint;
+use super::entry::{self, CheckFailure};
+use crate::error::{Error, Result};
+use crate::process::Process;
+
+/// An endpoint of a service, and the process that registers it.
+#[derive(Clone)]
+pub(super) struct Subject {
+    service: Bytes,
+    endpoint: Endpoint,
+    process: Process,
+}
+
+impl Subject {
+    /// # Errors
+    /// `InvalidArgument`: resolvers would skip the endpoint.
+    pub(super) fn new(service: Bytes, endpoint: Endpoint, process: Process) -> Result<Subject> {
+        if endpoint.address.is_empty() {
+            return Err(Error::invalid("an endpoint's address must not be empty"));
+        }
+        let subject = Subject {
+            service,
+            endpoint,
+            process,
+        };
+        if !subject.is_offered_by(&subject.healthy_value(0)) {
+            return Err(Error::invalid(
+                "an endpoint's metadata is nested too deeply",
+            ));
+        }
+        Ok(subject)
+    }
+
+    /// The plain key, `SERVICE/ADDRESS`.
+    pub(super) fn key(&self) -> Bytes {
+        entry::key(&self.service, &self.endpoint.address)
+    }
+
+    /// The key for the reason of the registration whose further key is `further`.
+    pub(super) fn failing_key(&self, further: &[u8]) -> Bytes {
+        let address_and_id = &further[entry::prefix(&self.service).len()..];
+        [&entry::failing_prefix(&self.service), address_and_id]
+            .concat()
+            .into()
+    }
+
+    pub(super) fn healthy_value(&self, sibling: u64) -> Bytes {
+        entry::encode(&self.endpoint, &self.process, sibling)
+    }
+
+    pub(super) fn failing_value(&self, failure: &CheckFailure) -> Bytes {
+        entry::encode_failing(&self.endpoint, &self.process, failure)
+    }
+
+    /// Whether resolvers find the endpoint's address in `value`.
+    pub(super) fn is_offered_by(&self, value: &[u8]) -> bool {
+        entry::healthy_endpoint(value).is_some_and(|it| it.address == self.endpoint.address)
+    }
+}
