@@ -3,6 +3,7 @@
 //! between a client and a member.
 
 mod auth;
+mod balanced_channel;
 mod cache;
 mod deadline;
 mod election;

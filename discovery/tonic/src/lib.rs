@@ -1,0 +1,229 @@
+//! A channel for tonic's generated clients that balances calls over the endpoints of a service.
+//!
+//! ```no_run
+//! # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
+//! use keystead_tonic::BalancedChannel;
+//!
+//! let channel = BalancedChannel::new(client.resolve_exact("services/greeter").await?);
+//! // let greeter = GreeterClient::new(channel);
+//! # Ok(())
+//! # }
+//! ```
+
+mod lent_body;
+
+use std::collections::HashMap;
+use std::error::Error;
+use std::fmt;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use http::request::Parts;
+use http::{Request, Response};
+use keystead_client::locks::Mutex;
+use keystead_client::{Endpoint, Pick, Resolver};
+use tokio::sync::Notify;
+use tonic::body::Body;
+use tonic::{Status, TimeoutExpired, transport};
+use tower::{Service, ServiceExt};
+
+use lent_body::Loan;
+
+/// The most endpoints that one call tries. Each can take the time limit for a connection.
+const MAX_ATTEMPTS: usize = 8;
+/// The default time limit for a connection. It allows for two lost packets.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Sends each call to the endpoint that a [`Resolver`] picks, over one connection for each address. Clones share the
+/// connections.
+///
+/// If a connection fails, the channel reports its address to the resolver. A call that has not sent a message yet then
+/// goes to another endpoint; other calls fail, because they may have run. Running calls continue when their endpoint
+/// leaves the registry. While the service has no endpoint, calls fail with `Unavailable`.
+#[derive(Clone)]
+pub struct BalancedChannel(Arc<Shared>);
+
+type Configure = dyn Fn(&Endpoint) -> Result<transport::Endpoint, transport::Error> + Send + Sync;
+
+struct Shared {
+    resolver: Resolver,
+    pick: Pick,
+    configure: Box<Configure>,
+    connections: Mutex<Connections>,
+}
+
+#[derive(Default)]
+struct Connections {
+    /// The endpoints at the last call. `by_address` has no others.
+    endpoints: Arc<[Endpoint]>,
+    by_address: HashMap<String, Connection>,
+}
+
+#[derive(Clone)]
+struct Connection {
+    channel: transport::Channel,
+    /// Wakes the calls that wait for this connection when it has failed. tonic would dial again for each in turn.
+    failed: Arc<Notify>,
+}
+
+/// A failed attempt, with the request's body if it was not sent.
+struct FailedAttempt {
+    status: Status,
+    unsent: Option<Body>,
+}
+
+impl BalancedChannel {
+    /// Picks endpoints by their weights, and connects to their addresses, `HOST:PORT`, without TLS.
+    pub fn new(resolver: Resolver) -> BalancedChannel {
+        BalancedChannel::with(resolver, Pick::Weighted, |endpoint| {
+            let target = transport::Endpoint::from_shared(format!("http://{}", endpoint.address))?;
+            Ok(target.connect_timeout(CONNECT_TIMEOUT))
+        })
+    }
+
+    /// Like [`BalancedChannel::new`], with another way to pick. `configure` returns tonic's options for the connection
+    /// to an endpoint, such as its URL, TLS and time limits.
+    pub fn with(
+        resolver: Resolver,
+        pick: Pick,
+        configure: impl Fn(&Endpoint) -> Result<transport::Endpoint, transport::Error>
+        + Send
+        + Sync
+        + 'static,
+    ) -> BalancedChannel {
+        BalancedChannel(Arc::new(Shared {
+            resolver,
+            pick,
+            configure: Box::new(configure),
+            connections: Mutex::default(),
+        }))
+    }
+}
+
+impl Service<Request<Body>> for BalancedChannel {
+    type Response = Response<Body>;
+    type Error = Status;
+    type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Status>> + Send>>;
+
+    /// Always ready: a call waits for room in the connection that it picks.
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let shared = self.0.clone();
+        Box::pin(async move { shared.send(request).await })
+    }
+}
+
+impl Shared {
+    async fn send(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let (head, mut body) = request.into_parts();
+        let mut attempts = 0;
+        loop {
+            let known = self.close_departed().map_err(unresolved)?;
+            let Some(endpoint) = self.resolver.pick(self.pick).map_err(unresolved)? else {
+                let prefix = String::from_utf8_lossy(&self.resolver.cache().keys().key);
+                return Err(Status::unavailable(format!(
+                    "no healthy endpoint is registered below {prefix:?}"
+                )));
+            };
+            let failed = match self.attempt(&endpoint, head.clone(), body).await {
+                Ok(response) => return Ok(response),
+                Err(failed) => *failed,
+            };
+            attempts += 1;
+            match failed.unsent {
+                Some(unsent) if attempts < known.min(MAX_ATTEMPTS) => body = unsent,
+                _ => return Err(failed.status),
+            }
+        }
+    }
+
+    async fn attempt(
+        &self,
+        endpoint: &Endpoint,
+        head: Parts,
+        body: Body,
+    ) -> Result<Response<Body>, Box<FailedAttempt>> {
+        let address = &endpoint.address;
+        let fail = |status, unsent| Err(Box::new(FailedAttempt { status, unsent }));
+        let Connection { channel, failed } = match self.connection(endpoint) {
+            Ok(connection) => connection,
+            Err(error) => {
+                self.resolver.report_failure(address);
+                return fail(
+                    Status::unavailable(format!("cannot connect to {address:?}: {error}")),
+                    Some(body),
+                );
+            }
+        };
+        let (loan, lent) = Loan::new(body);
+        let mut call = pin!(channel.oneshot(Request::from_parts(head, lent)));
+        let answer = tokio::select! {
+            answer = &mut call => answer,
+            () = failed.notified() => match loan.take() {
+                None => call.await,
+                unsent => return fail(Status::unavailable(format!("the connection to {address:?} failed")), unsent),
+            },
+        };
+        let error = match answer {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        // The caller's deadline says nothing about the connection.
+        if error
+            .source()
+            .is_some_and(|cause| cause.is::<TimeoutExpired>())
+        {
+            return fail(Status::from_error(error.into()), None);
+        }
+        self.resolver.report_failure(address);
+        failed.notify_waiters();
+        fail(Status::from_error(error.into()), loan.take())
+    }
+
+    fn connection(&self, endpoint: &Endpoint) -> Result<Connection, transport::Error> {
+        let mut connections = self.connections.lock();
+        if let Some(connection) = connections.by_address.get(&endpoint.address) {
+            return Ok(connection.clone());
+        }
+        let connection = Connection {
+            channel: (self.configure)(endpoint)?.connect_lazy(),
+            failed: Arc::default(),
+        };
+        connections
+            .by_address
+            .insert(endpoint.address.clone(), connection.clone());
+        Ok(connection)
+    }
+
+    /// Drops the connections to endpoints that have left, and returns the number of endpoints.
+    fn close_departed(&self) -> keystead_client::Result<usize> {
+        let endpoints = self.resolver.endpoints()?;
+        let mut connections = self.connections.lock();
+        if !Arc::ptr_eq(&connections.endpoints, &endpoints) {
+            let remaining = endpoints
+                .iter()
+                .filter_map(|it| connections.by_address.remove_entry(&it.address));
+            connections.by_address = remaining.collect();
+            connections.endpoints = endpoints;
+        }
+        Ok(connections.endpoints.len())
+    }
+}
+
+fn unresolved(error: keystead_client::Error) -> Status {
+    Status::unavailable(format!("the service cannot be resolved: {error}"))
+}
+
+impl fmt::Debug for BalancedChannel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let keys = self.0.resolver.cache().keys();
+        f.debug_struct("BalancedChannel")
+            .field("prefix", &keys.key)
+            .finish_non_exhaustive()
+    }
+}
