@@ -25,6 +25,8 @@
     <coroutines.version>1.8.1</coroutines.version>
     <!-- What a project gets that names no version itself. Code from newer compilers needs 2.1. `check` tests with 1.9.25. -->
     <stdlib.version>2.1.21</stdlib.version>
+    <!-- The version that jetcd brings into the tests. -->
+    <grpc.version>1.70.0</grpc.version>
     <junit.version>5.14.4</junit.version>
     <java.release>17</java.release>
     <skipTests>false</skipTests>
@@ -46,6 +48,13 @@
       <artifactId>jna</artifactId>
       <version>5.19.1</version>
     </dependency>
+    <!-- For io.keystead.grpc. A program that uses it has gRPC already. -->
+    <dependency>
+      <groupId>io.grpc</groupId>
+      <artifactId>grpc-api</artifactId>
+      <version>${grpc.version}</version>
+      <optional>true</optional>
+    </dependency>
     <!-- For io.keystead.junit, which only tests use. -->
     <dependency>
       <groupId>org.junit.jupiter</groupId>
@@ -64,6 +73,12 @@
       <groupId>io.etcd</groupId>
       <artifactId>jetcd-core</artifactId>
       <version>0.8.5</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>io.grpc</groupId>
+      <artifactId>grpc-services</artifactId>
+      <version>${grpc.version}</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

@@ -6,8 +6,8 @@ use crate::arguments::Arguments;
 use crate::method::{Method, Submit, caught};
 use crate::reply::Reply;
 use crate::{
-    auth, cache, client, cluster, election, forwarded, job, kv, lease, lock, maintenance, objects,
-    recipes, registry, server, session, stm, threads, txn, update, watch,
+    auth, cache, check, client, cluster, election, forwarded, job, kv, lease, lock, maintenance,
+    objects, recipes, registry, server, session, stm, threads, txn, update, watch,
 };
 
 /// Prepares the call that a request names. A wrong request is a call that fails.
@@ -58,6 +58,7 @@ fn find(name: &str, request: &mut Arguments<'_>) -> Result<Method> {
         "Barrier" => recipes::barrier_method(name, request)?,
         "Queue" => recipes::queue_method(name, request)?,
         "Registry" => registry::method(name, request)?,
+        "Check" => check::method(name, request)?,
         "Maintenance" => maintenance::method(name, request)?,
         "Cluster" => cluster::method(name, request)?,
         "Auth" => auth::method(name, request)?,

@@ -16,6 +16,7 @@ mod auth;
 mod blocks;
 mod cache;
 mod calls;
+mod check;
 mod client;
 mod cluster;
 mod dispatch;

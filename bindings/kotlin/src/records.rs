@@ -2,13 +2,14 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use keystead_facade::words::{Word as _, reset_cause};
+use keystead_facade::words::{Word as _, registration_state, reset_cause};
 use keystead_facade::{
-    AddedMember, Alarm, Alarms, AuthStatus, CacheNotice, CacheView, DeleteResult, Endpoint, Error,
-    Event, EventKind, Granted, Hash, Header, JobResult, JobState, JobStatus, KeyValue, Lag,
-    LeaderEvent, LockClient, LockQueue, Loss, Member, Members, Notice, OnceResult, OpResult,
-    Permission, Process, PutResult, RangeResult, RegistrationState, ResetCause, Role, Roles,
-    SavedSnapshot, SessionState, Status, TimeToLive, TxnResult, User, Users,
+    AddedMember, Alarm, Alarms, AuthStatus, CacheNotice, CacheView, CheckFailure, DeleteResult,
+    Endpoint, Error, Event, EventKind, Granted, Hash, Header, JobResult, JobState, JobStatus,
+    KeyValue, Lag, LeaderEvent, LockClient, LockQueue, Loss, Member, Members, Notice, OnceResult,
+    OpResult, Permission, Process, PutResult, RangeResult, RegistrationState, RegistryEntry,
+    ResetCause, Role, Roles, SavedSnapshot, Service, SessionState, Status, TimeToLive, TxnResult,
+    User, Users,
 };
 
 use crate::reply::{Answer, Reply};
@@ -39,6 +40,9 @@ answers! {
     LockQueue { name, holders, waiters }
     JobResult { exit_code, took, output }
     JobStatus { name, process, every, state }
+    CheckFailure { reason, since }
+    RegistryEntry { endpoint, failure, process }
+    Service { name, healthy, failing }
     Lag { revision, staleness, buffered_bytes, connected }
     CacheView { revision, kvs }
     Member { id, name, peer_urls, client_urls, is_learner }
@@ -223,13 +227,14 @@ impl Answer for SessionState {
 
 impl Answer for RegistrationState {
     fn write(&self, reply: &mut Reply<'_>) {
+        reply.bytes(registration_state(*self).as_bytes());
         match self {
             RegistrationState::Registered { revision, after } => {
-                tagged(reply, "registered", revision);
+                revision.write(reply);
                 after.write(reply);
             }
-            RegistrationState::Lost(loss) => tagged(reply, "lost", loss),
-            _ => reply.bytes(b"unknown"),
+            RegistrationState::Lost(loss) => loss.write(reply),
+            _ => {}
         }
     }
 }

@@ -7,6 +7,7 @@ use keystead_facade::{
 };
 
 use crate::arguments::Arguments;
+use crate::check;
 use crate::method::Method;
 use crate::reply::{Answer, Reply};
 
@@ -29,13 +30,25 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             let client: Client = args.object()?;
             let register = Register::new(args.name()?, endpoint(args)?);
             let ttl = arguments::ttl(args.duration()?)?;
-            Ok(Some(client.register(Register { ttl, ..register }).into()))
+            let register = Register { ttl, ..register };
+            Ok(Some(match args.optional(check::read)? {
+                Some(check) => client.register_checked(register, check).into(),
+                None => client.register(register).into(),
+            }))
         }
         "Registry.resolve" => {
             let client: Client = args.object()?;
-            Ok(Some(client.resolve(args.name()?).into()))
+            let (service, exact) = (args.bytes()?, args.flag()?);
+            let zone = args.optional(Arguments::text)?;
+            let avoid_for = args.optional(Arguments::duration)?;
+            let resolve = arguments::resolve(service, exact, zone, avoid_for)?;
+            Ok(Some(client.resolve_with(resolve).into()))
         }
-        "Registry.state" | "Registry.changed" | "Registry.withdraw" => {
+        "Registry.services" => {
+            let client: Client = args.object()?;
+            Ok(Some(client.services(args.bytes()?).into()))
+        }
+        "Registry.state" | "Registry.failure" | "Registry.changed" | "Registry.withdraw" => {
             registration_method(method, args)
         }
         _ => resolver_method(method, args),
@@ -46,6 +59,7 @@ fn registration_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<
     let registration: Registration = args.object()?;
     Ok(Some(match method {
         "Registry.state" => Method::now(registration.state()),
+        "Registry.failure" => Method::now(registration.failure()),
         "Registry.changed" => registration.changed(seen(args)?).into(),
         _ => registration.withdraw().into(),
     }))
@@ -55,12 +69,10 @@ fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Meth
     let resolver: Resolver = args.object()?;
     Ok(Some(match method {
         "Registry.endpoints" => Method::now(resolver.endpoints()?),
-        "Registry.pick" => {
-            let pick = match args.flag()? {
-                true => Pick::Random,
-                false => Pick::RoundRobin,
-            };
-            Method::now(resolver.pick(pick)?)
+        "Registry.pick" => Method::now(resolver.pick(Pick::from_word(args.word()?)?)?),
+        "Registry.reportFailure" => {
+            resolver.report_failure(args.word()?);
+            Method::done()
         }
         "Registry.endpointsChanged" => resolver.changed(args.list(endpoint)?).into(),
         "Registry.sync" => resolver.sync().into(),
@@ -85,6 +97,8 @@ fn seen(args: &mut Arguments<'_>) -> Result<RegistrationState> {
             after: args.optional(loss)?,
         }),
         "lost" => Ok(RegistrationState::Lost(loss(args)?)),
+        "failing" => Ok(RegistrationState::Failing),
+        "removed" => Ok(RegistrationState::Removed),
         other => Err(Error::invalid(format!("a registration is never {other}"))),
     }
 }

@@ -5,11 +5,13 @@ module io.keystead {
     requires com.sun.jna;
     // JNA needs it, and cannot say so as an automatic module.
     requires java.logging;
+    requires static io.grpc;
     requires static org.junit.jupiter.api;
 
     exports io.keystead;
     exports io.keystead.async;
     exports io.keystead.blocking;
+    exports io.keystead.grpc;
     exports io.keystead.junit;
 
     opens io.keystead.internal.uniffi to com.sun.jna;

@@ -1,5 +1,6 @@
 package host;
 
+import io.keystead.Check;
 import io.keystead.Endpoint;
 import io.keystead.Keys;
 import io.keystead.blocking.Client;
@@ -33,6 +34,7 @@ public final class Application {
                 client.lock("serve/lock").withLock(guard -> guard.put("serve/data", "v"));
                 KEPT.add(client.namespace("view/"));
                 KEPT.add(client.register("serve/api", new Endpoint("10.0.0.1:80", "null")));
+                KEPT.add(client.register("serve/api", new Endpoint("10.0.0.2:80"), Check.blocking(() -> true)));
                 KEPT.add(client.resolve("serve/api"));
                 KEPT.add(client.async().cache(Keys.prefix("serve/")).get());
                 KEPT.add(client.async().session().get());

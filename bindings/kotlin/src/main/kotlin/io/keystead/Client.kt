@@ -233,16 +233,36 @@ public class Client private constructor(
      *
      * @param ttl how long the endpoint stays registered after this process has died
      */
-    public suspend fun register(service: String, endpoint: Endpoint, ttl: Duration = 10.seconds): Registration {
+    public suspend fun register(service: String, endpoint: Endpoint, ttl: Duration = 10.seconds): Registration =
+        startRegistration(service, endpoint, ttl, check = null)
+
+    /**
+     * Registers an endpoint, as the function above, for as long as [check] passes. While it fails, the registry has the reason instead.
+     *
+     * This waits for the check's first run, which alone decides the first state. A check that fails is not an error.
+     */
+    public suspend fun register(service: String, endpoint: Endpoint, check: Check, ttl: Duration = 10.seconds): Registration =
+        startRegistration(service, endpoint, ttl, check)
+
+    private suspend fun startRegistration(service: String, endpoint: Endpoint, ttl: Duration, check: Check?): Registration {
         val leak = connection.leak("the registration of \"$service\"", "The endpoint is withdrawn now.")
-        return endpoint.write(request("Registry.register").text(service)).duration(ttl).await { Registration(this, leak) }
+        val request = endpoint.write(request("Registry.register").text(service)).duration(ttl).flag(check != null)
+        val send = suspend { request.await { Registration(this, leak) } }
+        return check?.attach(request, send) ?: send()
     }
 
-    /** Follows the registered endpoints of a service. */
-    public suspend fun resolve(service: String): Resolver {
+    /** Follows the healthy endpoints of a service and of the services below it. */
+    public suspend fun resolve(service: String): Resolver = resolve(service) {}
+
+    /** Follows the healthy endpoints of a service, with options such as `{ exact = true }`. */
+    public suspend fun resolve(service: String, options: ResolveOptions.() -> Unit): Resolver {
         val leak = connection.leak("the resolver of \"$service\"", "Its listeners and flows get no more changes.")
-        return request("Registry.resolve").text(service).await { Resolver(this, leak) }
+        return ResolveOptions().apply(options).write(request("Registry.resolve").text(service)).await { Resolver(this, leak) }
     }
+
+    /** Lists the services whose names begin with [prefix], with their healthy and their failing endpoints. */
+    public suspend fun services(prefix: String = ""): List<ServiceStatus> =
+        request("Registry.services").text(prefix).await { list { ServiceStatus.read(this) } }
 
     /** Status, defragmentation, alarms and snapshots. */
     public val maintenance: Maintenance get() = Maintenance(this)

@@ -8,43 +8,21 @@ import io.keystead.internal.await
 import io.keystead.internal.done
 import io.keystead.internal.now
 import io.keystead.internal.released
+import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.StateFlow
 import kotlinx.coroutines.flow.asStateFlow
+import kotlinx.coroutines.flow.update
+import kotlin.time.Duration
+import kotlin.time.toKotlinDuration
 
-/** Where a service can be reached. [metadata] is JSON. */
-public data class Endpoint(val address: String, val metadata: String = "null") {
+/** Where a service can be reached. [metadata] is JSON, from which [Resolver.pick] reads the fields `weight` and `zone`. */
+public data class Endpoint @JvmOverloads constructor(val address: String, val metadata: String = "null") {
     internal fun write(request: Request) = request.text(address).text(metadata)
 
     internal companion object {
         fun read(reply: Reply) = Endpoint(reply.text(), reply.text())
     }
-}
-
-/** Whether an endpoint is registered. */
-public sealed interface RegistrationState {
-    /** It is registered since [revision]. [after] tells why the registration before it was lost. */
-    public data class Registered(@get:JvmName("getRevision") val revision: Revision, val after: Loss?) : RegistrationState
-
-    /** It is not registered, and the client tries again. */
-    public data class Lost(val cause: Loss) : RegistrationState
-
-    /** It was withdrawn, or the client was closed. */
-    public data object Withdrawn : RegistrationState
-
-    public companion object {
-        internal fun read(reply: Reply): RegistrationState = when (val kind = reply.text()) {
-            "registered" -> Registered(reply.revision(), reply.optional { Loss.read(this) })
-            "lost" -> Lost(Loss.read(reply))
-            else -> throw KeysteadException.mismatch(kind)
-        }
-    }
-}
-
-private fun Request.seen(state: RegistrationState): Request? = when (state) {
-    is RegistrationState.Registered -> text("registered").revision(state.revision).optional(state.after) { text(it.name.lowercase()) }
-    is RegistrationState.Lost -> text("lost").text(state.cause.name.lowercase())
-    RegistrationState.Withdrawn -> null
 }
 
 /** A registered endpoint. Keep a reference to it: an unreachable registration is withdrawn. */
@@ -58,6 +36,14 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
     /** Whether the endpoint is registered. */
     public val state: StateFlow<RegistrationState> = states.asStateFlow()
 
+    /** Why the check fails. Null while the endpoint counts as healthy, and once it is withdrawn. It changes shortly before [state]. */
+    public val failure: CheckFailure?
+        get() = try {
+            Request("Registry.failure").long(handle.get()).now { optional { CheckFailure.read(this) } }
+        } catch (failed: KeysteadException) {
+            if (failed.kind == ErrorKind.CLOSED) null else throw failed
+        }
+
     init {
         follow(handle, reply.handle, states)
     }
@@ -65,6 +51,13 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
     /** Removes the endpoint from the registry, even if the coroutine is cancelled. */
     public suspend fun withdraw() {
         Request("Registry.withdraw").long(handle.get()).released(::close)
+    }
+
+    /** Withdraws the endpoint and then waits for [wait], so that callers learn of it and finish their requests. Serve them meanwhile. */
+    public suspend fun drain(wait: Duration) {
+        if (wait.isNegative()) throw KeysteadException(ErrorKind.INVALID_ARGUMENT, "a duration must not be negative", code = 3)
+        withdraw()
+        delay(wait)
     }
 
     /** Removes the endpoint from the registry in the background. */
@@ -78,11 +71,44 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
         fun follow(handle: Handle, registration: Long, states: MutableStateFlow<RegistrationState>) = handle.follow { reply ->
             if (reply != null) {
                 // The only error is that the registration has ended.
-                states.value = runCatching { reply.read { RegistrationState.read(this) } }.getOrDefault(RegistrationState.Withdrawn)
+                val next = runCatching { reply.read { RegistrationState.read(this) } }.getOrDefault(RegistrationState.Withdrawn)
+                // A reply that crosses `close` must not undo it.
+                states.update { if (it == RegistrationState.Withdrawn) it else next }
             }
             Request("Registry.changed").long(registration).seen(states.value)
         }
     }
+}
+
+/** The options of a resolver. */
+public class ResolveOptions internal constructor() {
+    /** Leaves out the services below this one, such as `api/admin` for `api`. */
+    public var exact: Boolean = false
+
+    /** [Resolver.pick] prefers the endpoints whose metadata has this `zone`, while one of them is usable. */
+    public var zone: String? = null
+
+    /** How long [Resolver.pick] avoids an address after [Resolver.reportFailure], 10 seconds by default. */
+    public var avoidFor: Duration? = null
+
+    /** Sets [avoidFor] from Java. */
+    public fun setAvoidFor(duration: java.time.Duration) {
+        avoidFor = duration.toKotlinDuration()
+    }
+
+    internal fun write(request: Request) = request.flag(exact).optional(zone) { text(it) }.optional(avoidFor) { duration(it) }
+}
+
+/** How a resolver chooses an endpoint. */
+public enum class Pick {
+    /** Each endpoint in turn. */
+    ROUND_ROBIN,
+
+    /** Any endpoint, each with the same probability. */
+    RANDOM,
+
+    /** Any endpoint, with a probability in proportion to the `weight` in its metadata, which is 1 by default. */
+    WEIGHTED,
 }
 
 /** The registered endpoints of a service, kept up to date. Keep a reference to it: an unreachable resolver ends. */
@@ -90,7 +116,7 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
     private val handle = Handle(reply.handle, "resolver", leak::warn)
     private val found = MutableStateFlow(read(reply.handle))
 
-    /** All registered endpoints, in the order of their keys. */
+    /** All healthy endpoints, in the order of their keys. */
     public val endpoints: StateFlow<List<Endpoint>> = found.asStateFlow()
 
     init {
@@ -98,7 +124,13 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
     }
 
     /** The next endpoint in turn, or any one with [random]. Null if none is registered. */
-    public fun pick(random: Boolean = false): Endpoint? = request("Registry.pick").flag(random).now { optional { Endpoint.read(this) } }
+    public fun pick(random: Boolean = false): Endpoint? = pick(if (random) Pick.RANDOM else Pick.ROUND_ROBIN)
+
+    /** Chooses an endpoint. It avoids reported addresses and other zones while it has a choice. Null if none is registered. */
+    public fun pick(how: Pick): Endpoint? = request("Registry.pick").text(how.name.lowercase()).now { optional { Endpoint.read(this) } }
+
+    /** Reports that [address] did not answer, so that [pick] avoids it for a while. The registry and [endpoints] do not change. */
+    public fun reportFailure(address: String): Unit = request("Registry.reportFailure").text(address).now { }
 
     /** Waits until the resolver knows every registration that finished before this call. */
     public suspend fun sync() {

@@ -13,6 +13,7 @@ import io.keystead.async.Put;
 import io.keystead.async.Txn;
 import io.keystead.blocking.Client;
 import io.keystead.junit.KeysteadExtension;
+import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -44,6 +45,34 @@ class BlockingTest {
         assertEquals(1, client.delete("k").getDeleted());
         assertEquals(1, client.withOptions(Duration.ofMinutes(1)).range(Keys.getAll()).getCount());
         assertNull(client.async().get("k").get());
+    }
+
+    @Test
+    void endpoints_are_checked_chosen_and_drained(Client client) {
+        var hour = Duration.ofHours(1);
+        var near = new Endpoint("near", "{\"zone\":\"a\"}");
+        var broken = Check.blocking(() -> {
+            throw new IOException("the disk is full");
+        });
+        try (var first = client.register("svc", near, Check.blocking(() -> true).timeout(hour), hour);
+                var second = client.register("svc", new Endpoint("far"), hour);
+                var third = client.register("svc", new Endpoint("broken"), broken.timeout(hour), hour);
+                var below = client.register("svc/admin", new Endpoint("admin"), hour);
+                var resolver = client.resolve("svc", options -> {
+                    options.setExact(true);
+                    options.setZone("a");
+                    options.setAvoidFor(hour);
+                })) {
+            assertEquals("java.io.IOException: the disk is full", third.getFailure().getReason());
+            assertEquals(1, client.services("svc").get(0).getFailing().size());
+            assertEquals(2, resolver.getEndpoints().size());
+            assertEquals(near, resolver.pick(Pick.WEIGHTED));
+            resolver.reportFailure("near");
+            assertEquals("far", resolver.pick().getAddress());
+            first.drain(Duration.ofMillis(50));
+            assertEquals(1, client.services("svc").get(0).getHealthy().size());
+        }
+        assertEquals(List.of(), client.services());
     }
 
     @Test

@@ -28,6 +28,7 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.io.TempDir;
@@ -221,6 +222,21 @@ class JavaTest {
             await(registration.withdraw());
             assertEquals(List.of(), take(seen));
         }
+    }
+
+    @Test
+    void a_checked_endpoint_is_followed_and_drained(Client client) throws Exception {
+        var healthy = new AtomicBoolean();
+        var check = Check.blocking(healthy::get).interval(SHORT).timeout(Duration.ofHours(1));
+        var registration = await(client.register("svc", new Endpoint("10.0.0.1:80"), check, Duration.ofHours(1)));
+        var states = new ArrayBlockingQueue<RegistrationState>(10);
+        registration.follow(states::add);
+        assertInstanceOf(RegistrationState.Failing.class, take(states));
+        assertEquals(registration.getFailure(), await(client.services()).get(0).getFailing().get(0).getFailure());
+        healthy.set(true);
+        assertInstanceOf(RegistrationState.Registered.class, take(states));
+        await(registration.drain(SHORT));
+        assertInstanceOf(RegistrationState.Withdrawn.class, take(states));
     }
 
     @Test

@@ -64,7 +64,8 @@ class ApiTest {
 
     @Test
     fun every_method_has_its_scenario() {
-        val classes = listOf(KvTest::class, ClientTest::class, WatchTest::class, LockTest::class, ServicesTest::class, ProcessTest::class)
+        val classes = listOf(KvTest::class, ClientTest::class, WatchTest::class, LockTest::class) +
+            listOf(ServicesTest::class, RegistryTest::class, ProcessTest::class)
         val tests = classes.flatMap { it.java.methods.asList() }.filter { it.isAnnotationPresent(Test::class.java) }.map { it.name }
         val others = Path.of("../api.toml").readLines().mapNotNull { Regex("""    "(\w+)",""").matchEntire(it)?.groupValues?.get(1) }
         assertEquals(emptySet<String>(), entries.map { it.scenario }.toSet() + others - tests.toSet() - FORKS)

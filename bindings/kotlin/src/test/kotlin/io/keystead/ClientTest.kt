@@ -1,7 +1,5 @@
 package io.keystead
 
-import io.keystead.internal.Request
-import io.keystead.internal.now
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.coroutineScope
@@ -101,8 +99,6 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
         client.openWatch(Keys.one("k")).close()
         client.lock(lock).lock().unlock()
     }
-
-    private fun objects() = Request("Objects.count").now { long() }
 }
 
 /** Pauses a process and waits until all its threads have stopped, which `kill` does not. */

@@ -1,5 +1,7 @@
 package io.keystead
 
+import io.keystead.internal.Request
+import io.keystead.internal.now
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.runBlocking
@@ -61,6 +63,9 @@ fun scenario(limit: Duration = 120.seconds, body: suspend CoroutineScope.() -> U
 suspend fun until(condition: suspend () -> Boolean) {
     while (!condition()) delay(10)
 }
+
+/** The number of native objects that are open. */
+fun objects() = Request("Objects.count").now { long() }
 
 suspend fun failure(kind: ErrorKind, call: suspend () -> Unit): KeysteadException {
     try {

@@ -1,6 +1,7 @@
 package io.keystead.async
 
 import io.keystead.Bytes
+import io.keystead.Check
 import io.keystead.Condition
 import io.keystead.DeleteResult
 import io.keystead.Endpoint
@@ -13,7 +14,9 @@ import io.keystead.LockQueue
 import io.keystead.PutResult
 import io.keystead.RangeOptions
 import io.keystead.RangeResult
+import io.keystead.ResolveOptions
 import io.keystead.Revision
+import io.keystead.ServiceStatus
 import io.keystead.TxnResult
 import io.keystead.WatchEvent
 import io.keystead.WatchOptions
@@ -41,7 +44,7 @@ import kotlin.time.toKotlinDuration
  * }
  * ```
  */
-public class Client(private val client: io.keystead.Client) : AutoCloseable {
+public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     /** The endpoints that the client was created with. */
     public val endpoints: List<String> get() = client.endpoints
 
@@ -202,9 +205,20 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public fun register(service: String, endpoint: Endpoint, ttl: Duration): CompletableFuture<Registration> =
         acquiring("the registration of \"$service\"") { Registration(client.register(service, endpoint, ttl.toKotlinDuration())) }
 
-    /** Follows the registered endpoints of a service. */
-    public fun resolve(service: String): CompletableFuture<Resolver> =
-        acquiring("the resolver of \"$service\"") { Resolver(client.resolve(service)) }
+    /** Registers an endpoint for as long as [check] passes. The future completes after its first run, which decides the first state. */
+    public fun register(service: String, endpoint: Endpoint, check: Check): CompletableFuture<Registration> =
+        acquiring("the registration of \"$service\"") { Registration(client.register(service, endpoint, check)) }
+
+    /** Registers an endpoint with a check, as the method above. It stays registered for [ttl] after this process has died. */
+    public fun register(service: String, endpoint: Endpoint, check: Check, ttl: Duration): CompletableFuture<Registration> =
+        acquiring("the registration of \"$service\"") { Registration(client.register(service, endpoint, check, ttl.toKotlinDuration())) }
+
+    /** Follows the healthy endpoints of a service and of the services below it. */
+    public fun resolve(service: String): CompletableFuture<Resolver> = resolve(service) {}
+
+    /** Follows the healthy endpoints of a service, with options such as `options -> options.setExact(true)`. */
+    public fun resolve(service: String, options: Consumer<ResolveOptions>): CompletableFuture<Resolver> =
+        acquiring("the resolver of \"$service\"") { Resolver(client.resolve(service, options::accept)) }
 
     /** Status, defragmentation, alarms and snapshots. */
     public val maintenance: Maintenance get() = Maintenance(client.maintenance)
@@ -245,6 +259,10 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
     @JvmOverloads
     public fun locks(prefix: String = ""): CompletableFuture<List<LockQueue>> = future { client.locks(prefix) }
+
+    /** Lists the services whose names begin with [prefix], with their healthy and their failing endpoints. */
+    @JvmOverloads
+    public fun services(prefix: String = ""): CompletableFuture<List<ServiceStatus>> = future { client.services(prefix) }
 
     /** Reads the members' client URLs from the cluster and uses them as endpoints from now on. */
     public fun syncEndpoints(): CompletableFuture<List<String>> = future { client.syncEndpoints() }

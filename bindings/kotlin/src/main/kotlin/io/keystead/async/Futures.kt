@@ -1,11 +1,8 @@
 package io.keystead.async
 
+import io.keystead.internal.Callbacks
 import io.keystead.internal.Place
-import io.keystead.internal.Threads
-import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.CoroutineStart
-import kotlinx.coroutines.ExperimentalCoroutinesApi
-import kotlinx.coroutines.asCoroutineDispatcher
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.future.future
 import kotlinx.coroutines.launch
@@ -14,17 +11,6 @@ import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
 import kotlin.time.Duration.Companion.INFINITE
 import kotlin.time.toKotlinDuration
-
-/**
- * Completes futures and runs listeners. They may block, so Java's common pool is too small: it has one thread on two cores. The threads of
- * `Dispatchers.IO` never all end.
- */
-private object Callbacks : CoroutineScope {
-    private const val MOST_THREADS = 256
-
-    @OptIn(ExperimentalCoroutinesApi::class)
-    override val coroutineContext = Threads.callbacks.asCoroutineDispatcher().limitedParallelism(MOST_THREADS)
-}
 
 /** Starts a call on this thread, so that calls are sent in the order in which the program makes them. */
 internal fun <T> future(call: suspend () -> T): CompletableFuture<T> = Callbacks.future(start = CoroutineStart.UNDISPATCHED) { call() }

@@ -1,10 +1,14 @@
 package io.keystead.async
 
 import io.keystead.Bytes
+import io.keystead.CheckFailure
 import io.keystead.Endpoint
+import io.keystead.Pick
 import io.keystead.RegistrationState
+import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
+import kotlin.time.toKotlinDuration
 
 /** A registered endpoint. Keep a reference to it: an unreachable registration is withdrawn. */
 public class Registration internal constructor(private val registration: io.keystead.Registration) : AutoCloseable {
@@ -14,11 +18,17 @@ public class Registration internal constructor(private val registration: io.keys
     /** Whether the endpoint is registered. */
     public val state: RegistrationState get() = registration.state.value
 
+    /** Why the check fails. Null while the endpoint counts as healthy, and once it is withdrawn. It changes shortly before [state]. */
+    public val failure: CheckFailure? get() = registration.failure
+
     /** Passes the state and its changes to [listener], until the future is cancelled. */
     public fun follow(listener: Consumer<RegistrationState>): CompletableFuture<Void?> = registration.state.each(listener)
 
     /** Removes the endpoint from the registry. */
     public fun withdraw(): CompletableFuture<Void?> = done { registration.withdraw() }
+
+    /** Withdraws the endpoint and then waits for [wait], so that callers learn of it and finish their requests. Serve them meanwhile. */
+    public fun drain(wait: Duration): CompletableFuture<Void?> = done { registration.drain(wait.toKotlinDuration()) }
 
     /** Removes the endpoint from the registry in the background. */
     override fun close(): Unit = registration.close()
@@ -26,7 +36,7 @@ public class Registration internal constructor(private val registration: io.keys
 
 /** The registered endpoints of a service, kept up to date. Keep a reference to it: an unreachable resolver ends. */
 public class Resolver internal constructor(private val resolver: io.keystead.Resolver) : AutoCloseable {
-    /** All registered endpoints, in the order of their keys. */
+    /** All healthy endpoints, in the order of their keys. */
     public val endpoints: List<Endpoint> get() = resolver.endpoints.value
 
     /** Passes the endpoints and their changes to [listener], until the future is cancelled. */
@@ -35,6 +45,12 @@ public class Resolver internal constructor(private val resolver: io.keystead.Res
     /** The next endpoint in turn, or any one with [random]. Null if none is registered. */
     @JvmOverloads
     public fun pick(random: Boolean = false): Endpoint? = resolver.pick(random)
+
+    /** Chooses an endpoint. It avoids reported addresses and other zones while it has a choice. Null if none is registered. */
+    public fun pick(how: Pick): Endpoint? = resolver.pick(how)
+
+    /** Reports that [address] did not answer, so that [pick] avoids it for a while. The registry and [endpoints] do not change. */
+    public fun reportFailure(address: String): Unit = resolver.reportFailure(address)
 
     /** Ends the resolver. */
     override fun close(): Unit = resolver.close()

@@ -1,6 +1,7 @@
 package io.keystead.blocking
 
 import io.keystead.Bytes
+import io.keystead.Check
 import io.keystead.Condition
 import io.keystead.DeleteResult
 import io.keystead.Endpoint
@@ -11,6 +12,8 @@ import io.keystead.LockQueue
 import io.keystead.PutResult
 import io.keystead.RangeOptions
 import io.keystead.RangeResult
+import io.keystead.ResolveOptions
+import io.keystead.ServiceStatus
 import io.keystead.TxnResult
 import io.keystead.async.ClientOptions
 import io.keystead.async.Delete
@@ -26,7 +29,7 @@ import kotlin.time.toKotlinDuration
 
 /**
  * The client for Java code that waits for each result, on platform threads or virtual threads. It has keys, locks, elections and the
- * registry; [async] has the rest. Functions that are passed to a method run on the calling thread.
+ * registry; [async] has the rest. Functions that are passed to a method run on the calling thread, except that of a [Check].
  *
  * Failures are unchecked [io.keystead.KeysteadException]s. An interrupt cancels the call, which fails with
  * [io.keystead.ErrorKind.INTERRUPTED], and the thread stays interrupted.
@@ -130,8 +133,24 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public fun register(service: String, endpoint: Endpoint, ttl: Duration): Registration =
         blocking { Registration(client.register(service, endpoint, ttl.toKotlinDuration())) }
 
-    /** Follows the registered endpoints of a service. Reading them costs no request. */
-    public fun resolve(service: String): Resolver = blocking { Resolver(client.resolve(service)) }
+    /** Registers an endpoint for as long as [check] passes. Waits for its first run, which decides the first state. */
+    public fun register(service: String, endpoint: Endpoint, check: Check): Registration =
+        blocking { Registration(client.register(service, endpoint, check)) }
+
+    /** Registers an endpoint with a check, as the method above. It stays registered for [ttl] after this process has died. */
+    public fun register(service: String, endpoint: Endpoint, check: Check, ttl: Duration): Registration =
+        blocking { Registration(client.register(service, endpoint, check, ttl.toKotlinDuration())) }
+
+    /** Follows the healthy endpoints of a service and of the services below it. Reading them costs no request. */
+    public fun resolve(service: String): Resolver = resolve(service) {}
+
+    /** Follows the healthy endpoints of a service, with options such as `options -> options.setExact(true)`. */
+    public fun resolve(service: String, options: Consumer<ResolveOptions>): Resolver =
+        blocking { Resolver(client.resolve(service, options::accept)) }
+
+    /** Lists the services whose names begin with [prefix], with their healthy and their failing endpoints. */
+    @JvmOverloads
+    public fun services(prefix: String = ""): List<ServiceStatus> = blocking { client.services(prefix) }
 
     /** The same client, limited to the keys that start with [prefix]. Closing either closes both. */
     public fun namespace(prefix: String): Client = Client(client.namespace(prefix))

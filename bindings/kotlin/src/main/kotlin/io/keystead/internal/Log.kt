@@ -6,7 +6,7 @@ import java.lang.System.Logger.Level
 internal object Log {
     private val logger = System.getLogger("io.keystead")
 
-    fun warn(message: String, place: Place) = logger.log(Level.WARNING, message, place)
+    fun warn(message: String, place: Place? = null) = logger.log(Level.WARNING, message, place)
 
     /** Blocks until the native library has a record, and logs it. */
     fun takeRecord() {

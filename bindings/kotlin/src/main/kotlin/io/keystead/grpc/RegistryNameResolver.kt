@@ -1,0 +1,92 @@
+package io.keystead.grpc
+
+import io.grpc.EquivalentAddressGroup
+import io.grpc.NameResolver
+import io.grpc.Status
+import io.keystead.Client
+import io.keystead.Endpoint
+import io.keystead.KeysteadException
+import io.keystead.Resolver
+import io.keystead.internal.Callbacks
+import io.keystead.internal.Log
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.channels.Channel
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.launch
+import java.net.InetAddress
+import java.net.InetSocketAddress
+import java.net.UnknownHostException
+
+/** Gives one gRPC channel the healthy endpoints of a service, whenever they change. */
+internal class RegistryNameResolver(private val client: Client, private val service: String) : NameResolver() {
+    /** Has an element if the endpoints have changed or gRPC has asked again. gRPC does that with a backoff after each error. */
+    private val due = Channel<Unit>(Channel.CONFLATED)
+    private var job: Job? = null
+
+    /** The addresses that were of no use at the last look. Each causes one warning. */
+    private var skipped = emptySet<String>()
+
+    override fun getServiceAuthority() = service.substringAfterLast('/')
+
+    override fun start(listener: Listener2) {
+        job = Callbacks.launch {
+            while (true) {
+                try {
+                    client.resolve(service) { exact = true }.use { follow(it, listener) }
+                } catch (failure: KeysteadException) {
+                    listener.onError(unavailable("cannot be resolved: ${failure.message}").withCause(failure))
+                    due.receive()
+                }
+            }
+        }
+    }
+
+    override fun refresh() {
+        due.trySend(Unit)
+    }
+
+    override fun shutdown() {
+        job?.cancel()
+    }
+
+    private suspend fun follow(resolver: Resolver, listener: Listener2) = coroutineScope {
+        launch { resolver.endpoints.collect { refresh() } }
+        var known = emptyList<EquivalentAddressGroup>()
+        while (true) {
+            due.receive()
+            val servers = servers(resolver.endpoints.value)
+            when {
+                servers.isEmpty() -> listener.onError(unavailable("has no healthy endpoint with a usable address"))
+                servers != known -> listener.onResult(result(servers))
+            }
+            known = servers
+        }
+    }
+
+    /** Blocks while it looks up host names. */
+    private fun servers(endpoints: List<Endpoint>): List<EquivalentAddressGroup> {
+        val (usable, useless) = endpoints.map { it.address to socketAddresses(it.address) }.partition { it.second.isNotEmpty() }
+        val before = skipped
+        skipped = useless.map { it.first }.toSet()
+        for (address in skipped - before) {
+            Log.warn("gRPC cannot use the endpoint \"$address\" of \"$service\": it is not HOST:PORT, or its host is unknown.")
+        }
+        return usable.map { EquivalentAddressGroup(it.second) }
+    }
+
+    private fun unavailable(why: String) = Status.UNAVAILABLE.withDescription("the service \"$service\" $why")
+}
+
+private fun socketAddresses(address: String): List<InetSocketAddress> {
+    val host = address.substringBeforeLast(':', "").ifEmpty { return emptyList() }
+    val port = address.substringAfterLast(':').toUShortOrNull() ?: return emptyList()
+    return try {
+        InetAddress.getAllByName(host).map { InetSocketAddress(it, port.toInt()) }
+    } catch (_: UnknownHostException) {
+        emptyList()
+    }
+}
+
+/** Older versions of gRPC lack the successor of `setAddresses`. */
+@Suppress("DEPRECATION")
+private fun result(servers: List<EquivalentAddressGroup>) = NameResolver.ResolutionResult.newBuilder().setAddresses(servers).build()
