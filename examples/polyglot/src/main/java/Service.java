@@ -1,0 +1,39 @@
+import com.sun.net.httpserver.HttpServer;
+import io.keystead.Check;
+import io.keystead.Endpoint;
+import io.keystead.blocking.Client;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.time.Duration;
+import java.util.List;
+
+/** Service PORT DRAIN_SECONDS: a web service that is registered while its URL answers, and drains before it stops. */
+public class Service {
+    public static void main(String[] arguments) throws IOException {
+        var port = Integer.parseInt(arguments[0]);
+        var drain = Duration.ofSeconds(Long.parseLong(arguments[1]));
+
+        var server = HttpServer.create(new InetSocketAddress("127.0.0.1", port), 0);
+        server.createContext("/", exchange -> {
+            try (exchange) {
+                var body = "Hello from Java\n".getBytes();
+                exchange.sendResponseHeaders(200, body.length);
+                exchange.getResponseBody().write(body);
+            }
+        });
+        server.start();
+
+        var address = "127.0.0.1:" + port;
+        var client = new Client(List.of(), options -> options.setFromEnv(true));
+        var registration = client.register("services/greeter", new Endpoint(address), Check.url("http://" + address + "/"));
+
+        // On SIGTERM the address leaves first. The server keeps answering the callers that have not learned of that yet.
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+            try (client) {
+                registration.drain(drain);
+            } finally {
+                server.stop(0);
+            }
+        }));
+    }
+}
