@@ -28,8 +28,8 @@ APPLICATIONS = {
 DEADLOCK = """
 @app.post("/deadlock")
 {}def deadlock():
-    import fcntl
-    with open("mutex") as mutex:
+    import fcntl, os
+    with open("mutex") as mutex, open(f"blocked-{{os.getpid()}}", "w"):
         fcntl.flock(mutex, fcntl.LOCK_SH)
     return "1"
 
@@ -96,6 +96,10 @@ def workers(client):
     return len(client.range(prefix="services/counter/"))
 
 
+def reasons(client):
+    return [entry.failure.reason for service in client.services() for entry in service.failing]
+
+
 @pytest.mark.parametrize("name", APPLICATIONS)
 def test_an_application_takes_a_lock_and_registers_itself(name, address, tmp_path):
     with running(name, address, tmp_path) as client, ThreadPoolExecutor(8) as pool:
@@ -118,10 +122,11 @@ def test_deadlocked_workers_leave_the_registry_and_return(name, address, tmp_pat
             fcntl.flock(mutex, fcntl.LOCK_EX)
             # A blocked worker accepts no connection, so the second request reaches the other one.
             first = pool.submit(ask, address, "POST", "/deadlock")
-            until(lambda: workers(client) <= 1, "departure of one worker")
-            until(lambda: client.services()[0].healthy, "address of the other worker")
+            until(lambda: any(tmp_path.glob("blocked-*")), "blocked worker")
+            until(lambda: workers(client) == 1, "departure of one worker")
             second = pool.submit(ask, address, "POST", "/deadlock")
-            until(lambda: any("within" in entry.failure.reason for entry in client.services()[0].failing), "departure")
+            until(lambda: len(list(tmp_path.glob("blocked-*"))) == 2, "second blocked worker")
+            until(lambda: reasons(client) == ["the check did not finish within 2s"], "departure of the address")
         assert first.result() == second.result()
         until(lambda: workers(client) == 2, "return of both workers")
 

@@ -48,12 +48,12 @@ inline CheckFailure check_failure(const ks_check_failure& from) {
 /// A health check for `register_endpoint`.
 class Check {
 public:
-    /// Asks a server. `http://` and `https://` pass with a status from 200 to 399, `tcp://HOST:PORT` if the port accepts
-    /// a connection, `grpc://HOST:PORT[/SERVICE]` and `grpcs://` if gRPC's health service says SERVING.
+    /// Asks a server. `http://` and `https://` pass with a status from 200 to 399, `tcp://HOST:PORT` if the port
+    /// accepts a connection, `grpc://HOST:PORT[/SERVICE]` and `grpcs://` if gRPC's health service says SERVING.
     static Check url(std::string url, CheckOptions options = {}) { return {std::move(url), {}, std::move(options)}; }
 
-    /// Calls a function on a thread of its own. It fails if it returns false or throws, and `what()` is then the reason.
-    /// While a call hangs, every run fails by the timeout and the function is not called again.
+    /// Calls a function on a thread of its own. It fails if it returns false or throws, and `what()` is then the
+    /// reason. While a call hangs, every run fails by the timeout and the function is not called again.
     ///
     /// What the function refers to must outlive the `Registration`, whose destructor waits for a running function. If a
     /// call of `async()` fails, the function may still be running, so there it must own what it uses.

@@ -25,7 +25,9 @@ static const char *look(void *user) {
     return health->reason;
 }
 
-static void release(void *user) { ((struct health *)user)->releases++; }
+static void release(void *user) {
+    ((struct health *)user)->releases++;
+}
 
 static ks_check checking(struct health *health, int64_t timeout_ms) {
     return *OPTIONS(ks_check, .function = look, .user = health, .release = release, .interval_ms = 20,

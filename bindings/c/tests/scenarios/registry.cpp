@@ -43,7 +43,8 @@ SCENARIO(an_endpoint_leaves_while_its_check_fails) {
     reach(registration, RegistrationState::Registered);
     expect(found(resolver) == 1);
 
-    const Registration unhealthy = client.register_endpoint("svc", {"b:1"}, Check::function([] { return false; }, {.timeout = LIMIT}));
+    const Registration unhealthy =
+        client.register_endpoint("svc", {"b:1"}, Check::function([] { return false; }, {.timeout = LIMIT}));
     expect(unhealthy.failure()->reason == "the check returned false");
     fails(ErrorKind::InvalidArgument, client.register_endpoint("", HERE, check));
 }
@@ -116,7 +117,8 @@ SCENARIO(an_exact_resolver_leaves_out_the_services_below) {
 
 SCENARIO(a_pick_follows_reports_weights_and_zones) {
     const Endpoint a{"a:1", R"({"weight":0,"zone":"a"})"}, b{"b:1", R"({"zone":"b"})"};
-    const Registration first = client.register_endpoint("svc", a, LIMIT), second = client.register_endpoint("svc", b, LIMIT);
+    const Registration first = client.register_endpoint("svc", a, LIMIT),
+                       second = client.register_endpoint("svc", b, LIMIT);
     const Resolver anywhere = other.resolve("svc"), near = other.resolve("svc", {.zone = "a", .avoid_for = 1h});
     for (int round = 0; round < 20; ++round) expect(anywhere.pick(Pick::Weighted) == b && near.pick() == a);
     near.report_failure(a.address);

@@ -116,7 +116,17 @@ async def _call_on_thread(function: Callable[[], object]) -> object:
         threading.Thread(target=lambda: result.set_result(_call(function)), name=_THREAD_NAME, daemon=True).start()
     except RuntimeError as refused:
         return refused
-    return await asyncio.wrap_future(result)
+    try:
+        return await asyncio.wrap_future(result)
+    except asyncio.CancelledError:
+        result.add_done_callback(_discard)
+        raise
+
+
+def _discard(done: concurrent.futures.Future[object]) -> None:
+    # Python would warn that the coroutine was never awaited.
+    if inspect.iscoroutine(result := done.result()):
+        result.close()
 
 
 async def _await(running: Any, timeout: float) -> object:
