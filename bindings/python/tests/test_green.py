@@ -133,7 +133,8 @@ def test_a_blocked_hub_leaves_the_registry_and_a_forked_child_runs_no_check(libr
                 green.sleep(0.1)
                 # A run may have been under way.
                 os._exit(runs.count(os.getpid()) > 1)
-            print(os.waitpid(child, 0)[1])
+            # This wait blocks the hub, so only the child's hub sees that a run is due.
+            print(os.waitid(os.P_PID, child, os.WEXITED).si_status)
         print(client.services())
     """
     told = run("\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix)

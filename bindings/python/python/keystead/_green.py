@@ -162,6 +162,17 @@ class _Calls:
             # A traceback keeps this frame, and must not keep a lock that arrived together with a timeout.
             future.answer = future.error = None
 
+    def leave_to_parent(self) -> None:
+        """Replaces the descriptor in a forked child with a readable one, which ends the reader.
+
+        eventlet shares its epoll instance with the parent. A reader that ended on the parent's descriptor would remove
+        that from it, and the parent would never see another result.
+        """
+        readable, writable = os.pipe()
+        os.close(writable)
+        os.dup2(readable, self._queue.fileno(), inheritable=False)
+        os.close(readable)
+
     def _read(self) -> None:
         try:
             while self._waiting and self._pid == os.getpid():
@@ -182,6 +193,8 @@ _of_parent: list[_Calls] = []
 
 
 def _in_child() -> None:
+    for calls in _calls.values():
+        calls.leave_to_parent()
     _of_parent.extend(_calls.values())
     _calls.clear()
 
