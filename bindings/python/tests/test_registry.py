@@ -8,7 +8,7 @@ import time
 from datetime import UTC, datetime
 
 import pytest
-from servers import until
+from servers import free_port, until
 from test_processes import run
 
 import keystead
@@ -127,6 +127,25 @@ def test_a_check_asks_a_url(face, client):
             Health.status = 200
             reach(face, registration, "registered")
         server.shutdown()
+
+
+def test_a_check_over_tls_trusts_what_its_options_say(keystead_member, prefix, tmp_path):
+    url = f"https://127.0.0.1:{free_port()}"
+    with (
+        keystead.Server(tmp_path, arguments=[f"--listen-client-urls={url}", "--auto-tls"]),
+        keystead.Client(keystead_member.url, namespace=prefix) as client,
+    ):
+
+        def passes(**options):
+            check = Check(f"{url}/version", timeout="60s", **options)
+            with client.register("svc", ADDRESS, ttl=TTL, check=check) as registration:
+                return registration.failure is None
+
+        [ca] = tmp_path.rglob("fixtures/client/cert.pem")
+        assert not passes() and passes(insecure_skip_verify=True)
+        assert passes(ca=ca) and not passes(ca=ca, server_name="other.invalid")
+        with pytest.raises(ValueError, match="missing"):
+            passes(cert=tmp_path / "missing.pem", key=tmp_path / "missing.key")
 
 
 def test_the_thresholds_count_runs_in_a_row(keystead_member, prefix):

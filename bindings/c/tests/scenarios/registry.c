@@ -142,7 +142,8 @@ void a_drain_withdraws_first_and_then_waits(void) {
     struct heard heard = {0};
     check(ks_start(draining, hear, &heard, &error));
     reach(registration, KS_ENDPOINT_STATE_WITHDRAWN);
-    until(ok(ks_get(other, t("svc/" ADDRESS))) == NULL);
+    until(!ks_free(ks_wait_get(other, t("svc/" ADDRESS), LIMIT_MS, &error)));
+    check(error == NULL);
     check(!was_heard(&heard, 50) && ks_cancel(draining));
     fails(KS_ERROR_KIND_CLOSED, ks_drain(registration, 0));
     ok(ks_drain(ok(ks_register(client, t("svc"), ADDRESS, NULL, LIMIT_MS)), 1));
