@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use http_body::Body as _;
+use keystead_gateway::read;
 use prost_reflect::MessageDescriptor;
 use tokio::time::timeout;
 
-use super::{read, translate};
+use super::translate;
 use crate::error::{Code, GrpcStatus};
 use crate::net::RequestBody;
 

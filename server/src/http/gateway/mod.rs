@@ -1,22 +1,18 @@
 //! The JSON gateway: gRPC calls for clients that speak only HTTP and JSON. A request becomes a call
 //! to the member's own gRPC services, which check it like any other call. The gateway knows no
-//! service: the table of routes has the paths, and descriptors define the messages.
+//! service: the table of routes has the paths, and `keystead_gateway` has the wire form.
 
 mod body;
 mod headers;
-mod read;
-mod status;
 mod stream;
 mod translate;
 mod websocket;
-mod write;
-
-use std::sync::LazyLock;
 
 use futures::FutureExt as _;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, Method, Response};
-use prost_reflect::{DescriptorPool, MethodDescriptor};
+pub(super) use keystead_gateway::handshake::is_handshake;
+use keystead_gateway::{describe, status};
 
 use super::{Answer, FindRpc, JSON};
 use crate::error::{Code, GrpcStatus};
@@ -24,13 +20,6 @@ use crate::net::{HttpRequest, ResponseBody};
 use crate::rpc::Rpc;
 use body::Documents;
 use stream::Exchange;
-pub(super) use websocket::is_handshake;
-
-/// Decoded by the first request to the gateway.
-static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(keystead_proto::DESCRIPTORS)
-        .expect("the descriptors are generated with the messages")
-});
 
 /// The content type of the gRPC answer. grpc-gateway sends it in this header.
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
@@ -63,19 +52,18 @@ pub(super) async fn answer(
 
 async fn post(request: HttpRequest, find_rpc: FindRpc, limit_bytes: usize) -> Answer {
     let Some(rpc) = below_version(request.head.uri.path()).and_then(find_rpc) else {
-        return status::refuse(&GrpcStatus::new(Code::NotFound, "Not Found"));
+        return refuse(Code::NotFound, "Not Found");
     };
     if request.head.method != Method::POST {
-        let status = GrpcStatus::new(Code::Unimplemented, "Method Not Allowed");
-        return status::refuse(&status);
+        return refuse(Code::Unimplemented, "Method Not Allowed");
     }
     call(rpc, request, limit_bytes)
         .await
-        .unwrap_or_else(|status| status::refuse(&status))
+        .unwrap_or_else(|status| refuse(status.code, &status.message))
 }
 
 async fn call(rpc: &Rpc, request: HttpRequest, limit_bytes: usize) -> Result<Answer, GrpcStatus> {
-    let method = describe(rpc).expect("a test compares the paths with the .proto files");
+    let method = describe(rpc.path).expect("a test compares the paths with the .proto files");
     let head = headers::for_grpc(rpc.path, &request.head.headers)?;
     let documents = Documents::new(request.body, limit_bytes);
     let exchange = if method.is_client_streaming() {
@@ -95,10 +83,8 @@ async fn call(rpc: &Rpc, request: HttpRequest, limit_bytes: usize) -> Result<Ans
     Ok(success(ResponseBody::Whole(document)))
 }
 
-fn describe(rpc: &Rpc) -> Option<MethodDescriptor> {
-    let (service, name) = rpc.names();
-    let service = DESCRIPTORS.get_service_by_name(service)?;
-    service.methods().find(|method| method.name() == name)
+fn refuse(code: Code, message: &str) -> Answer {
+    status::refuse(code, message).map(ResponseBody::from)
 }
 
 /// Creates a successful answer.

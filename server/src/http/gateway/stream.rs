@@ -9,11 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::unfold;
 use http::Response;
+use keystead_gateway::status::{last_line, refuse_stream};
 use prost_reflect::MessageDescriptor;
 use tokio::time::{Sleep, sleep};
 
 use super::body::Documents;
-use super::{Answer, status, success, translate};
+use super::{Answer, success, translate};
 use crate::error::{Code, GrpcStatus};
 use crate::net::{Answers, Requests, ResponseBody};
 
@@ -127,7 +128,7 @@ pub(super) async fn answer(mut exchange: Exchange, kind: MessageDescriptor) -> A
     let first = match exchange.next().await {
         Ok(Some(first)) => Some(first),
         Ok(None) => return Response::new("".into()),
-        Err(status) => return status::refuse_stream(&status),
+        Err(status) => return refuse_stream(status.code, &status.message).map(Into::into),
     };
     let lines = Lines {
         exchange,
@@ -138,7 +139,7 @@ pub(super) async fn answer(mut exchange: Exchange, kind: MessageDescriptor) -> A
         let mut lines = lines?;
         match lines.next().await {
             Ok(line) => line.map(|line| (line, Some(lines))),
-            Err(status) => Some((status::last_line(&status).into(), None)),
+            Err(status) => Some((last_line(status.code, &status.message).into(), None)),
         }
     });
     success(ResponseBody::Stream(Box::pin(lines)))

@@ -3,16 +3,19 @@
 //! calls.
 
 use bytes::Bytes;
-use keystead_state::Refusal;
+use keystead_gateway::read::{self, Unreadable};
+use keystead_gateway::write;
+use keystead_state::{Refusal, nesting};
 use prost_reflect::MessageDescriptor;
 use tokio::task::spawn_blocking;
 
-use super::read::{self, Unreadable};
-use super::write;
 use crate::error::{Code, GrpcStatus};
 
 /// The largest message that is converted on the shard's thread. This takes about a millisecond.
 const INLINE_BYTES: usize = 64 << 10;
+
+// JSON must carry every transaction that gRPC carries, and no deeper one.
+const _: () = assert!(read::MAX_NESTED_TXNS == nesting::MAX_NESTED_TXNS);
 
 /// Converts a request's body to a message.
 ///

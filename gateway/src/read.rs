@@ -9,32 +9,41 @@ use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
-use keystead_state::nesting::MAX_NESTED_TXNS;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 
+/// How many transactions may be nested in each other: as many as a member decodes.
+pub const MAX_NESTED_TXNS: usize = 256;
 /// How many messages may be nested. Each transaction takes two: itself and an operation.
 const MAX_DEPTH: usize = 2 * MAX_NESTED_TXNS + 1;
 
 /// Why a document is not a message.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unreadable {
+pub enum Unreadable {
+    /// The document is not JSON.
     #[error(transparent)]
     Syntax(#[from] serde_json::Error),
+    /// The document is not text.
     #[error("the document is not UTF-8: {0}")]
     Encoding(#[from] std::str::Utf8Error),
+    /// The message with this name is not an object.
     #[error("expected a JSON object for {0}")]
     NotAnObject(String),
+    /// This repeated field is not an array.
     #[error("expected a JSON array for the field {0}")]
     NotAnArray(String),
+    /// This field has a value of another type.
     #[error("invalid value for the field {0}: expected {1}")]
     Value(String, &'static str),
+    /// An object names this field twice.
     #[error("the field {0} is given twice")]
     Twice(String),
+    /// These fields belong to the same `oneof`.
     #[error("the fields {0} and {1} exclude each other")]
     Exclusive(String, String),
+    /// More than [`MAX_NESTED_TXNS`] transactions are nested in each other.
     #[error("transactions are nested too deep")]
     TooDeep,
 }
@@ -45,7 +54,7 @@ pub(super) enum Unreadable {
 /// # Errors
 /// `text` does not begin with a complete value. If [`serde_json::Error::is_eof`] is true, more text
 /// may complete it.
-pub(super) fn first_value(text: &[u8]) -> Result<Option<usize>, serde_json::Error> {
+pub fn first_value(text: &[u8]) -> Result<Option<usize>, serde_json::Error> {
     let mut values = Deserializer::from_slice(text).into_iter::<IgnoredAny>();
     match values.next() {
         Some(value) => value.map(|_| Some(values.byte_offset())),
@@ -58,7 +67,7 @@ pub(super) fn first_value(text: &[u8]) -> Result<Option<usize>, serde_json::Erro
 ///
 /// # Errors
 /// Every kind of [`Unreadable`].
-pub(super) fn message(kind: &MessageDescriptor, text: &[u8]) -> Result<Bytes, Unreadable> {
+pub fn message(kind: &MessageDescriptor, text: &[u8]) -> Result<Bytes, Unreadable> {
     let Some(length) = first_value(text)? else {
         return Ok(Bytes::new());
     };
@@ -274,15 +283,12 @@ fn base64(mut text: String) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use prost_reflect::DescriptorPool;
-
     use super::*;
 
     #[test]
     fn every_field_of_every_request_has_a_type_that_can_be_read() {
-        let pool = DescriptorPool::decode(keystead_proto::DESCRIPTORS).expect("descriptors");
         let mut kinds = Vec::new();
-        for service in pool.services() {
+        for service in crate::DESCRIPTORS.services() {
             kinds.extend(service.methods().map(|method| method.input()));
         }
         let mut next = 0;

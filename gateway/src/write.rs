@@ -13,7 +13,7 @@ const WRITING: SerializeOptions = SerializeOptions::new().use_proto_field_name(t
 ///
 /// # Errors
 /// The message cannot be decoded.
-pub(super) fn message(
+pub fn message(
     kind: MessageDescriptor,
     message: Bytes,
     text: &mut Vec<u8>,

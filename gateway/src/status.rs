@@ -4,9 +4,7 @@
 use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use http::{HeaderValue, Response, StatusCode};
 use serde::Serialize;
-
-use super::{Answer, JSON};
-use crate::error::{Code, GrpcStatus};
+use tonic::Code;
 
 /// `google.rpc.Status` without details. etcd never sends details.
 #[derive(Serialize)]
@@ -16,10 +14,10 @@ struct Refusal<'a> {
 }
 
 /// Returns the answer to a call that failed.
-pub(super) fn refuse(status: &GrpcStatus) -> Answer {
-    let mut answer = answer(status, document(status));
-    if status.code == Code::Unauthenticated
-        && let Ok(text) = HeaderValue::from_str(&status.message)
+pub fn refuse(code: Code, message: &str) -> Response<String> {
+    let mut answer = answer(code, document(code, message));
+    if code == Code::Unauthenticated
+        && let Ok(text) = HeaderValue::from_str(message)
     {
         answer.headers_mut().insert(WWW_AUTHENTICATE, text);
     }
@@ -27,28 +25,26 @@ pub(super) fn refuse(status: &GrpcStatus) -> Answer {
 }
 
 /// Returns the answer to a streaming call that failed before its first message.
-pub(super) fn refuse_stream(status: &GrpcStatus) -> Answer {
-    answer(status, last_line(status))
+pub fn refuse_stream(code: Code, message: &str) -> Response<String> {
+    answer(code, last_line(code, message))
 }
 
 /// Returns the last line of a stream that failed after its first message.
-pub(super) fn last_line(status: &GrpcStatus) -> String {
-    format!("{{\"error\":{}}}\n", document(status))
+pub fn last_line(code: Code, message: &str) -> String {
+    format!("{{\"error\":{}}}\n", document(code, message))
 }
 
-fn answer(status: &GrpcStatus, body: String) -> Answer {
-    let mut answer = Response::new(body.into());
-    *answer.status_mut() = http_status(status.code);
-    answer.headers_mut().insert(CONTENT_TYPE, JSON);
+fn answer(code: Code, body: String) -> Response<String> {
+    let mut answer = Response::new(body);
+    *answer.status_mut() = http_status(code);
+    let json = HeaderValue::from_static("application/json");
+    answer.headers_mut().insert(CONTENT_TYPE, json);
     answer
 }
 
-fn document(status: &GrpcStatus) -> String {
-    let refusal = Refusal {
-        code: status.code as i32,
-        message: &status.message,
-    };
-    serde_json::to_string(&refusal).expect("a number and a text have a JSON form")
+fn document(code: Code, message: &str) -> String {
+    let code = code as i32;
+    serde_json::to_string(&Refusal { code, message }).expect("a number and a text have a JSON form")
 }
 
 /// Returns the HTTP status that grpc-gateway uses for a code.
