@@ -256,6 +256,7 @@ mod options;
 mod process;
 mod recipes;
 mod registry;
+pub mod relay;
 mod session;
 mod status_codes;
 mod telemetry;

@@ -37,10 +37,10 @@ pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// A connected socket.
-struct Dialled {
+pub(super) struct Dialled {
     /// Dropped before the socket, whose number the program may reuse as soon as it is closed.
     registered: RegisteredDescriptor,
-    socket: Box<dyn Socket>,
+    pub socket: Box<dyn Socket>,
 }
 
 impl Dialled {
@@ -98,7 +98,7 @@ impl Dialler {
     }
 
     async fn connect(&self, address: &Address) -> io::Result<Connection> {
-        let dialled = self.socket(&address.target).await?;
+        let dialled = open_socket(&address.target, &self.encryption).await?;
         handshake(
             dialled,
             address,
@@ -108,30 +108,31 @@ impl Dialler {
         )
         .await
     }
+}
 
-    async fn socket(&self, target: &Target) -> io::Result<Dialled> {
-        match target {
-            Target::Unix(path) => {
-                let socket = UnixStream::connect(path).await?;
-                let registered = RegisteredDescriptor::new(&socket);
-                Ok(Dialled::new(socket, registered))
-            }
-            Target::Tcp {
-                host,
-                port,
-                encrypted,
-            } => {
-                let resolved = lookup_host((host.as_str(), *port)).await?;
-                let socket = connect_first(resolved).await?;
-                let descriptor = socket.as_raw_fd();
-                // Only after the handshake, because a failed one closes the socket.
-                let register = || RegisteredDescriptor::new(&descriptor);
-                if *encrypted {
-                    let wrapped = self.encryption.wrap(host, socket).await;
-                    Ok(Dialled::new(wrapped.map_err(not_encrypted)?, register()))
-                } else {
-                    Ok(Dialled::new(socket, register()))
-                }
+/// Connects a socket, and encrypts it if the target says so.
+pub(super) async fn open_socket(target: &Target, encryption: &Encryption) -> io::Result<Dialled> {
+    match target {
+        Target::Unix(path) => {
+            let socket = UnixStream::connect(path).await?;
+            let registered = RegisteredDescriptor::new(&socket);
+            Ok(Dialled::new(socket, registered))
+        }
+        Target::Tcp {
+            host,
+            port,
+            encrypted,
+        } => {
+            let resolved = lookup_host((host.as_str(), *port)).await?;
+            let socket = connect_first(resolved).await?;
+            let descriptor = socket.as_raw_fd();
+            // Only after the handshake, because a failed one closes the socket.
+            let register = || RegisteredDescriptor::new(&descriptor);
+            if *encrypted {
+                let wrapped = encryption.wrap(host, socket).await;
+                Ok(Dialled::new(wrapped.map_err(not_encrypted)?, register()))
+            } else {
+                Ok(Dialled::new(socket, register()))
             }
         }
     }

@@ -18,7 +18,19 @@ pub(super) const PREFIX_BYTES: usize = 5;
 /// # Errors
 /// The message exceeds the 4 GiB that the length field can express.
 pub(super) fn encode(message: &impl Message) -> Result<Bytes, Failure> {
-    let length = message.encoded_len();
+    let mut buffer = with_prefix(message.encoded_len())?;
+    message.encode_raw(&mut buffer);
+    Ok(buffer.freeze())
+}
+
+/// Like [`encode`] for a message that is encoded already.
+pub(super) fn prefixed(message: &[u8]) -> Result<Bytes, Failure> {
+    let mut buffer = with_prefix(message.len())?;
+    buffer.put_slice(message);
+    Ok(buffer.freeze())
+}
+
+fn with_prefix(length: usize) -> Result<BytesMut, Failure> {
     let Ok(prefix) = u32::try_from(length) else {
         return Err(Failure::Status {
             code: Code::InvalidArgument,
@@ -28,8 +40,7 @@ pub(super) fn encode(message: &impl Message) -> Result<Bytes, Failure> {
     let mut buffer = BytesMut::with_capacity(PREFIX_BYTES + length);
     buffer.put_u8(0);
     buffer.put_u32(prefix);
-    message.encode_raw(&mut buffer);
-    Ok(buffer.freeze())
+    Ok(buffer)
 }
 
 /// Splits received data into messages. A message within one chunk is not copied.

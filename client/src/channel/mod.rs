@@ -20,6 +20,7 @@ pub mod descriptors;
 mod dial;
 mod failure;
 mod frame;
+pub(crate) mod http1;
 mod keepalive;
 pub(crate) mod rpc;
 mod socket;
@@ -67,6 +68,8 @@ pub(crate) struct Channel {
     driven_by: DrivenBy,
     /// Set when the client has a user and password.
     auth: Option<Arc<Auth>>,
+    /// Another program's token, which is sent in place of the user's and never renewed.
+    relayed_token: Option<HeaderValue>,
     /// Set when the endpoints are updated from the member list.
     member_sync: Option<Arc<MemberSync>>,
     sink: Sink,
@@ -119,7 +122,7 @@ impl Channel {
             limit: options.dial_timeout,
             keepalive,
             ping_backoff: PingBackoff::default(),
-            encryption: Encryption::new(options.tls.clone()),
+            encryption: Encryption::new(options.tls.clone(), "h2"),
             sink: options.telemetry.clone(),
         };
         let balancer = Balancer::new(configured, dialler);
@@ -130,6 +133,7 @@ impl Channel {
             balancer: Arc::new(balancer),
             driven_by: DrivenBy::Runtime,
             auth: auth.map(Arc::new),
+            relayed_token: None,
             member_sync: member_sync.map(Arc::new),
             sink: options.telemetry.clone(),
         })
@@ -138,6 +142,15 @@ impl Channel {
     /// The same channel over the connection that `driven_by` names.
     pub(crate) fn over(self, driven_by: DrivenBy) -> Channel {
         Channel { driven_by, ..self }
+    }
+
+    /// The same channel with another program's token in place of the client's user.
+    pub(crate) fn with_token(self, token: HeaderValue) -> Channel {
+        Channel {
+            auth: None,
+            relayed_token: Some(token),
+            ..self
+        }
     }
 
     /// The telemetry sink.
@@ -204,6 +217,29 @@ impl Channel {
         };
         let mut accept = |message| {
             response = frame::decode(message)?;
+            Ok(())
+        };
+        self.exchange(exchange, &mut accept).await?;
+        Ok(response)
+    }
+
+    /// Like [`Channel::call`] with encoded messages.
+    pub(crate) async fn call_encoded(
+        &self,
+        path: &'static str,
+        effect: Effect,
+        request: &[u8],
+        options: CallOptions,
+    ) -> Result<Bytes> {
+        let mut response = Bytes::new();
+        let exchange = Exchange {
+            path,
+            effect,
+            request: frame::prefixed(request),
+            options,
+        };
+        let mut accept = |message| {
+            response = message;
             Ok(())
         };
         self.exchange(exchange, &mut accept).await?;
@@ -304,7 +340,7 @@ impl Channel {
             let head = Head {
                 path,
                 requires_leader: options.requires_leader,
-                token: token.as_ref().and_then(|(_, token)| token.header.clone()),
+                token: self.token_header(token.as_ref()),
             };
             loop {
                 let connection = self.balancer.connection(DrivenBy::Runtime).await?;
@@ -347,7 +383,7 @@ impl Channel {
         let mut renewals = 0;
         loop {
             let token = self.token().await?;
-            head.token = token.as_ref().and_then(|(_, token)| token.header.clone());
+            head.token = self.token_header(token.as_ref());
             let failure = match self.attempts(&head, effect, message, last).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
@@ -363,6 +399,11 @@ impl Channel {
                 _ => return Err(failure),
             }
         }
+    }
+
+    fn token_header(&self, own: Option<&(Arc<Auth>, Token)>) -> Option<HeaderValue> {
+        own.map_or(&self.relayed_token, |(_, token)| &token.header)
+            .clone()
     }
 
     /// The token to send, if the client has a user. The first call that needs a token requests it.

@@ -20,14 +20,17 @@ use crate::options::Tls;
 /// Wraps sockets in TLS.
 pub(super) struct Encryption {
     options: Tls,
+    /// The protocol to ask for in the handshake.
+    alpn: &'static str,
     /// `None` until the files were read without an error for the first time.
     connector: Mutex<Option<Arc<Connector>>>,
 }
 
 impl Encryption {
-    pub(super) fn new(options: Tls) -> Encryption {
+    pub(super) fn new(options: Tls, alpn: &'static str) -> Encryption {
         Encryption {
             options,
+            alpn,
             connector: Mutex::new(None),
         }
     }
@@ -50,7 +53,7 @@ impl Encryption {
         if let Some(connector) = &*self.connector.lock() {
             return Ok(connector.clone());
         }
-        let settings = connector_settings(&self.options);
+        let settings = connector_settings(&self.options, self.alpn);
         let connector = spawn_blocking(move || Connector::new(settings)).await??;
         let connector = Arc::new(connector);
         *self.connector.lock() = Some(connector.clone());
@@ -90,7 +93,7 @@ impl AsyncWrite for SingleWrites {
     }
 }
 
-fn connector_settings(options: &Tls) -> ConnectorSettings {
+fn connector_settings(options: &Tls, alpn: &str) -> ConnectorSettings {
     ConnectorSettings {
         revocation_list: None,
         trust: match &options.ca {
@@ -105,6 +108,6 @@ fn connector_settings(options: &Tls) -> ConnectorSettings {
         }),
         server_name: options.server_name.clone(),
         protocols: Protocols::default(),
-        alpn: vec!["h2".to_owned()],
+        alpn: vec![alpn.to_owned()],
     }
 }

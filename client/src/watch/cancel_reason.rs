@@ -7,7 +7,7 @@ use crate::error::{Error, Kind};
 
 /// Turns etcd's reason into a code and a message. The reason is a gRPC status as text or an error of the store. Without
 /// either the watch was merely interrupted.
-pub(super) fn reason(text: &str, at_creation: bool) -> (Code, String) {
+pub(crate) fn reason(text: &str, at_creation: bool) -> (Code, String) {
     const CODES: [(&str, Code); 6] = [
         ("PermissionDenied", Code::PermissionDenied),
         ("Unauthenticated", Code::Unauthenticated),

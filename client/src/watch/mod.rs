@@ -9,7 +9,7 @@
 //! `stream/` is the only part that talks to the server. `feed.rs` buffers one watch between the stream task and its
 //! watcher, `fragments.rs` reassembles revisions, `resync.rs` closes gaps, and `watcher.rs` is the public handle.
 
-mod cancel_reason;
+pub(crate) mod cancel_reason;
 mod feed;
 mod fragments;
 mod known_keys;

@@ -1,0 +1,94 @@
+//! Makes another program's calls with a client's endpoints, certificates and password, as a proxy does. The messages
+//! pass unchanged, so the client's namespace does not apply.
+
+use bytes::Bytes;
+use http::HeaderValue;
+use keystead_proto::etcdserverpb::{WatchRequest, WatchResponse};
+
+pub use crate::channel::http1::HttpDialler;
+use crate::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
+use crate::client::Client;
+use crate::error::Result;
+use crate::options::CallOptions;
+use crate::watch::cancel_reason::reason;
+
+/// Passes calls on over a client's connection, with its deadline and its failover.
+pub struct Relay {
+    channel: Channel,
+    options: CallOptions,
+}
+
+impl Relay {
+    /// Calls with `token` if there is one, and otherwise as the client's user.
+    pub fn new(client: &Client, token: Option<HeaderValue>) -> Relay {
+        let channel = client.channel().clone();
+        Relay {
+            channel: match token {
+                Some(token) => channel.with_token(token),
+                None => channel,
+            },
+            options: client.call_options(),
+        }
+    }
+
+    /// Sends an encoded request that changes nothing to a method such as `/etcdserverpb.KV/Range`, and returns the
+    /// encoded response. The request may be sent several times.
+    ///
+    /// # Errors
+    /// See [`Client::range`].
+    pub async fn read(&self, method: &'static str, request: &[u8]) -> Result<Bytes> {
+        self.channel
+            .call_encoded(method, Effect::Read, request, self.options)
+            .await
+    }
+
+    /// Like [`Relay::read`] for a request that may change something. It is applied at most once.
+    ///
+    /// # Errors
+    /// See [`Client::txn`].
+    pub async fn write(&self, method: &'static str, request: &[u8]) -> Result<Bytes> {
+        self.channel
+            .call_encoded(method, Effect::WriteWithReads, request, self.options)
+            .await
+    }
+
+    /// Opens a stream of watches. It ends with its connection.
+    ///
+    /// # Errors
+    /// No endpoint could be reached, or the client's password was refused.
+    pub async fn watch(&self) -> Result<RelayedWatch> {
+        let (requests, responses) = self.channel.open(&rpc::WATCH, &self.options).await?;
+        Ok(RelayedWatch {
+            requests,
+            responses,
+        })
+    }
+}
+
+/// A stream of watches. Dropping it ends them.
+pub struct RelayedWatch {
+    requests: Sender<WatchRequest>,
+    responses: Receiver<WatchResponse>,
+}
+
+impl RelayedWatch {
+    /// Sends a request without waiting. It stays in memory until the server reads it, so the caller must limit the
+    /// number of unanswered requests.
+    pub fn send(&mut self, request: &WatchRequest) {
+        self.requests.send(request);
+    }
+
+    /// The next response; `None` when the server has ended the stream. No response is lost when the future is dropped.
+    ///
+    /// # Errors
+    /// Why the stream broke. A new stream uses another endpoint if this one was at fault.
+    pub async fn response(&mut self) -> Result<Option<WatchResponse>> {
+        let response = self.responses.next().await?;
+        if let Some(cancelled) = response.as_ref().filter(|response| response.canceled) {
+            // If the client's token has expired, this makes the next stream request a new one.
+            let (code, message) = reason(&cancelled.cancel_reason, cancelled.created);
+            self.responses.refusal(Failure::Status { code, message });
+        }
+        Ok(response)
+    }
+}
