@@ -35,6 +35,7 @@ use crate::commands::role::Role;
 use crate::commands::services::Services;
 use crate::commands::snapshot::Snapshot;
 use crate::commands::txn::Txn;
+use crate::commands::ui::Ui;
 use crate::commands::user::User;
 use crate::commands::watch::Watch;
 use crate::context::Context;
@@ -97,6 +98,7 @@ enum Command {
     Role(Role),
     #[command(subcommand)]
     Check(Check),
+    Ui(Ui),
     /// Prints the version
     #[command(after_help = "Example: keystead version")]
     Version,
@@ -183,6 +185,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::User(user) => user.run(context).await,
         Command::Role(role) => role.run(context).await,
         Command::Check(check) => check.run(context).await,
+        Command::Ui(ui) => ui.run(context).await,
         // These have already run.
         Command::Snapshot(_)
         | Command::Defrag(_)

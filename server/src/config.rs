@@ -100,6 +100,8 @@ pub struct Config {
     pub keepalive: Keepalive,
     /// Whether the JSON gateway serves the gRPC services over HTTP.
     pub grpc_gateway: bool,
+    /// Whether to serve the page at `/ui/`. See [`Config::serves_ui`].
+    pub ui: bool,
     /// The origins whose web pages may read answers to HTTP requests. An empty list allows all.
     pub cors: Vec<String>,
     /// The host names that HTTP requests without TLS may ask for. An empty list allows all.
@@ -208,6 +210,11 @@ pub enum AutoCompaction {
 const MESSAGE_OVERHEAD_BYTES: usize = 512 * 1024;
 
 impl Config {
+    /// Whether the member serves the page, which cannot work without the gateway.
+    pub fn serves_ui(&self) -> bool {
+        self.ui && self.grpc_gateway
+    }
+
     /// How long the server may take for a request, as in etcd: 5 s for the disk plus two election
     /// timeouts.
     pub fn request_timeout(&self) -> Duration {
@@ -277,6 +284,7 @@ impl Default for Config {
             reported_version: REPORTED_VERSION.into(),
             keepalive: Keepalive::default(),
             grpc_gateway: true,
+            ui: true,
             cors: Vec::new(),
             host_whitelist: Vec::new(),
             shards: 0,

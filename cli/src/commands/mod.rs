@@ -27,6 +27,7 @@ pub mod role;
 pub mod services;
 pub mod snapshot;
 pub mod txn;
+pub mod ui;
 pub mod user;
 pub mod watch;
 

@@ -30,8 +30,32 @@ pub struct Greeting {
     encryption: Vec<Encryption>,
     /// The options with which a client connects over TLS.
     tls_options: String,
+    page: Page,
     /// Whether the log has warnings only, because no flag configures it.
     pub quiets_log: bool,
+}
+
+/// How a person gets to the page.
+#[derive(Clone, Copy)]
+enum Page {
+    Off,
+    /// The addresses for clients serve it, if a browser can reach them.
+    AtClientAddresses,
+    /// Through `keystead ui`, because those addresses serve only gRPC or may ask for a certificate.
+    ByCommand,
+}
+
+impl Page {
+    fn of(config: &Config) -> Page {
+        let needs_certificate = config.client_tls.as_ref().is_some_and(needs_certificate);
+        if !config.serves_ui() {
+            Page::Off
+        } else if needs_certificate || !config.listen_client_http.is_empty() {
+            Page::ByCommand
+        } else {
+            Page::AtClientAddresses
+        }
+    }
 }
 
 impl Greeting {
@@ -54,6 +78,7 @@ impl Greeting {
                 .client_tls
                 .as_ref()
                 .map_or_else(String::new, |tls| tls_options(config, tls)),
+            page: Page::of(config),
             quiets_log: LOG_FLAGS.iter().all(|flag| given.get(flag).is_none()),
         })
     }
@@ -81,16 +106,30 @@ impl Greeting {
             false => "",
         };
         format!(
-            "Member {} serves clients at {}\nIts data are in {}\nTry it from another terminal: {}\nCtrl-C stops it.{log}",
+            "Member {} serves clients at {}\nIts data are in {}\nTry it from another terminal: {} put greeting hello\n{}Ctrl-C stops it.{log}",
             self.name,
             urls.join(" and "),
             self.data_dir.display(),
-            self.first_command(addresses),
+            self.command(addresses),
+            self.page_line(addresses),
         )
     }
 
-    /// A command that works as it is printed, except for the names of a user's certificate.
-    fn first_command(&self, addresses: &[ListenAddress]) -> String {
+    fn page_line(&self, addresses: &[ListenAddress]) -> String {
+        let mut listeners = addresses.iter().zip(&self.encryption);
+        let tcp = listeners.find(|(address, _)| matches!(address, ListenAddress::Tcp(_)));
+        let way = match (self.page, tcp) {
+            (Page::Off, _) => return String::new(),
+            (Page::AtClientAddresses, Some((address, encryption))) => {
+                format!("{}/ui/", url(&reachable(address), *encryption))
+            }
+            _ => format!("{} ui", self.command(addresses)),
+        };
+        format!("Look at it in a browser: {way}\n")
+    }
+
+    /// The beginning of a command that works as it is printed, except for the names of a user's certificate.
+    fn command(&self, addresses: &[ListenAddress]) -> String {
         let mut options = String::new();
         if let (Some(address), Some(encryption)) = (addresses.first(), self.encryption.first()) {
             let endpoint = reachable(address);
@@ -105,7 +144,7 @@ impl Greeting {
                 options = format!(" --endpoints {}", url(&endpoint, *encryption));
             }
         }
-        format!("keystead{options} put greeting hello")
+        format!("keystead{options}")
     }
 }
 
@@ -118,11 +157,15 @@ fn tls_options(config: &Config, tls: &Settings) -> String {
         Some(authority) => absolute(authority),
         None => PathBuf::from("CA_FILE"),
     };
-    let own = match tls.requires_certificate || tls.trusted_ca.is_some() {
+    let own = match needs_certificate(tls) {
         true => " --cert YOUR_CERTIFICATE --key YOUR_KEY",
         false => "",
     };
     format!(" --cacert {}{own}", authority.display())
+}
+
+fn needs_certificate(tls: &Settings) -> bool {
+    tls.requires_certificate || tls.trusted_ca.is_some()
 }
 
 /// The path as it works in any directory.
@@ -187,7 +230,6 @@ mod tests {
         };
         let text = in_terminal(&config).text(&[address]);
         let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
-        assert_eq!(lines.len(), 4, "{text}");
         let data = lines.remove(1);
         assert!(data.starts_with("Its data are in /"), "{data}");
         lines
@@ -255,7 +297,22 @@ mod tests {
             assert_eq!(lines[0], format!("Member m1 serves clients at {url}"));
             let command = format!("keystead{options} put greeting hello");
             assert_eq!(lines[1], format!("Try it from another terminal: {command}"));
+            let page = match address.starts_with("unix:") || options.contains("--cert") {
+                true => format!("keystead{options} ui"),
+                false => format!("{}/ui/", url.replace("0.0.0.0", "127.0.0.1")),
+            };
+            assert_eq!(lines[2], format!("Look at it in a browser: {page}"));
         }
+    }
+
+    #[test]
+    fn a_member_without_the_page_prints_no_link() {
+        let config = Config {
+            ui: false,
+            ..Config::default()
+        };
+        let lines = greeting(config, "127.0.0.1:2379", Encryption::Off);
+        assert!(lines[2].starts_with("Ctrl-C"), "{lines:?}");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Answers HTTP requests that are not gRPC: health, metrics, version and variables for operators,
-//! and the JSON gateway to the gRPC services. [`access`] checks a client's request first. The
-//! shard's connections call this.
+//! the JSON gateway to the gRPC services, and the page. [`access`] checks a client's request first.
+//! The shard's connections call this.
 
 mod access;
 mod gateway;
@@ -9,6 +9,7 @@ mod pages;
 mod probes;
 mod query;
 mod redirect;
+mod ui;
 
 use std::sync::Arc;
 
@@ -71,7 +72,7 @@ async fn route(member: &LocalMember, request: HttpRequest, find_rpc: FindRpc) ->
         path if member.config.grpc_gateway && gateway::serves(path) => {
             gateway::answer(request, find_rpc, member.config.max_message_bytes()).await
         }
-        _ => not_found(),
+        _ => ui::answer(member, head).unwrap_or_else(not_found),
     }
 }
 

@@ -25,6 +25,11 @@ pub const FLAGS: &[Flag] = &[
         "Stops the member when its standard input ends, so that it does not outlive the program that started it",
     ),
     field(
+        "enable-ui",
+        |config| &mut config.ui,
+        "Serves a page that shows the cluster under /ui/. Needs --enable-grpc-gateway",
+    ),
+    field(
         "shards",
         |config| &mut config.shards,
         "Number of network threads. 0 means one per CPU core",

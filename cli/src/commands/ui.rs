@@ -1,0 +1,49 @@
+//! `ui`: serves the page on this machine for the cluster at the endpoints, until it is interrupted.
+
+use std::time::Duration;
+
+use clap::Args;
+use keystead_ui::{Options, StartError};
+
+use crate::command_error::{CommandError, Exit, Result};
+use crate::context::Context;
+use crate::terminal::report;
+
+/// The default time limit of the page's calls. Counting a million keys can take etcd longer than a command may.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Shows the cluster in a browser, with these endpoints and credentials
+#[derive(Args)]
+#[command(after_help = "Example: keystead ui --endpoints 10.0.0.1:2379 --user root")]
+pub struct Ui {
+    /// The port on 127.0.0.1 at which to serve the page [default: a free one]
+    #[arg(long)]
+    port: Option<u16>,
+    /// Let the page change and delete keys, revoke leases and disarm alarms
+    #[arg(long)]
+    allow_changes: bool,
+}
+
+impl Ui {
+    pub async fn run(self, context: Context) -> Result<()> {
+        let mut connect = context.options;
+        connect.call.deadline = context.explicit_timeout.unwrap_or(TIMEOUT);
+        let options = Options {
+            connect,
+            port: self.port.unwrap_or(0),
+            allows_changes: self.allow_changes,
+        };
+        let ui = match keystead_ui::Ui::start(options).await {
+            Ok(ui) => ui,
+            Err(StartError::Cluster(error)) => return Err(error.into()),
+            Err(error) => return Err(CommandError::new(Exit::Error, error.to_string())),
+        };
+        context.printer.line(ui.link())?;
+        report("Open this link in a browser. Keep it to yourself: it acts with your credentials.");
+        report(match self.allow_changes {
+            true => "The page may change the cluster. Ctrl-C stops it.",
+            false => "The page only reads, unless you add --allow-changes. Ctrl-C stops it.",
+        });
+        match ui.serve().await {}
+    }
+}

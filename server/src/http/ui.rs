@@ -1,0 +1,27 @@
+//! Answers `/ui/` with the files of the page. They need no user: the page gets all data through the gateway.
+
+use http::request::Parts;
+use keystead_page::{Context, Hosts};
+
+use super::Answer;
+use crate::local_member::LocalMember;
+use crate::net::ResponseBody;
+
+/// Returns None if the path is not one of the page's, or if the member does not serve it.
+pub(super) fn answer(member: &LocalMember, head: &Parts) -> Option<Answer> {
+    if !member.config.serves_ui() {
+        return None;
+    }
+    let answer = keystead_page::answer(head.uri.path(), head, || context(member))?;
+    Some(answer.map(ResponseBody::Whole))
+}
+
+fn context(member: &LocalMember) -> Context {
+    let hosts = match member.reader.auth_enabled() {
+        true => Hosts::Hidden,
+        false => Hosts::Named,
+    };
+    let members = member.consensus.members();
+    let urls = members.iter().flat_map(|member| &member.client_urls);
+    Context::of_member(urls.map(String::as_str), hosts)
+}

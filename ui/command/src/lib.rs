@@ -1,0 +1,135 @@
+//! `keystead ui`: serves the page on loopback for any cluster, Keystead or etcd. It translates the page's JSON to gRPC,
+//! so the cluster needs no gateway, and the browser no certificate.
+//!
+//! ```text
+//!   browser ─► connection ─► admission ─► routes ─┬► keystead_page: the files
+//!                                                 ├► calls, watch: the listed calls, at any endpoint
+//!                                                 └► members: status and metrics of one member
+//! ```
+//!
+//! It lends the user's credentials to the page. So it admits only requests with the secret of its link, passes on only
+//! the calls that the page needs, and never takes an address from a request.
+
+mod admission;
+mod calls;
+mod connection;
+mod endpoint;
+mod members;
+mod refusal;
+mod routes;
+mod watch;
+
+use std::convert::Infallible;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_client::{Client, ConnectOptions, Kind};
+use keystead_page::Lent;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use admission::Secret;
+use members::Members;
+use routes::Routes;
+
+/// The most connections at a time; further ones wait. A browser opens six, and one more for each tab.
+const MAX_CONNECTIONS: usize = 256;
+/// The pause after a failure to accept a connection, such as a lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// What to serve, and where.
+pub struct Options {
+    /// The cluster, the credentials to lend, and the deadline of the page's calls.
+    pub connect: ConnectOptions,
+    /// The port on 127.0.0.1. With 0, a free one is chosen.
+    pub port: u16,
+    /// Whether the page may change the cluster.
+    pub allows_changes: bool,
+}
+
+/// Why the page cannot be served.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// No endpoint could be reached, or the password is wrong.
+    #[error(transparent)]
+    Cluster(#[from] keystead_client::Error),
+    /// The port is in use or not permitted.
+    #[error("cannot listen on {0}: {1}")]
+    Listen(SocketAddr, io::Error),
+}
+
+/// Listens for a browser.
+pub struct Ui {
+    listener: TcpListener,
+    link: String,
+    routes: Arc<Routes>,
+}
+
+impl Ui {
+    /// Connects to the cluster, checks the password, and listens.
+    ///
+    /// # Errors
+    /// Every kind of [`StartError`].
+    pub async fn start(options: Options) -> Result<Ui, StartError> {
+        let connect = options.connect;
+        let client = Client::connect(connect.clone()).await?;
+        if connect.credentials.is_some()
+            && let Err(error) = client.members_of_one().await
+            && error.kind == Kind::Unauthenticated
+        {
+            return Err(error.into());
+        }
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, options.port));
+        let cannot_listen = |error| StartError::Listen(address, error);
+        let listener = TcpListener::bind(address).await.map_err(cannot_listen)?;
+        let address = listener.local_addr().map_err(cannot_listen)?;
+        let secret = Secret::generate();
+        let link = format!("http://{address}/{}/ui/", secret.as_str());
+        let routes = Arc::new(Routes {
+            secret,
+            allows_changes: options.allows_changes,
+            lent: lent(&connect),
+            members: Members::new(client.clone(), connect)?,
+            client,
+        });
+        Ok(Ui {
+            listener,
+            link,
+            routes,
+        })
+    }
+
+    /// The address of the page. Any program on this machine that knows it can use the credentials.
+    pub fn link(&self) -> &str {
+        &self.link
+    }
+
+    /// Serves browsers. Dropping the future closes all their connections.
+    pub async fn serve(self) -> Infallible {
+        let mut connections = JoinSet::new();
+        loop {
+            tokio::select! {
+                accepted = self.listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
+                    Ok((socket, _)) => drop(connections.spawn(connection::serve(socket, self.routes.clone()))),
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot accept a connection");
+                        sleep(ACCEPT_PAUSE).await;
+                    }
+                },
+                Some(_) = connections.join_next() => {}
+            }
+        }
+    }
+}
+
+fn lent(connect: &ConnectOptions) -> Option<Lent> {
+    match &connect.credentials {
+        Some(credentials) => Some(Lent::Password {
+            user: credentials.user.clone(),
+        }),
+        None => connect.tls.identity.as_ref().map(|_| Lent::Certificate),
+    }
+}

@@ -1,0 +1,164 @@
+//! Finds the address of a member by its id. Addresses come only from the user's endpoints and from the cluster's member
+//! list. The user's come first, because they also work through a tunnel.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use http::{HeaderValue, Response};
+use keystead_client::locks::Mutex;
+use keystead_client::relay::Relay;
+use keystead_client::{CallOptions, Client, Code, ConnectOptions};
+use keystead_proto::etcdserverpb::{Member, MemberListResponse};
+use prost::Message as _;
+use tokio::time::timeout;
+
+use crate::endpoint::Endpoint;
+use crate::refusal::Refusal;
+
+/// How long only the user's endpoints are asked. One that hangs must not hide the members at other addresses.
+const HEAD_START: Duration = Duration::from_secs(1);
+
+/// The members that were found so far.
+pub(crate) struct Members {
+    /// For the member list, which needs no leader.
+    client: Client,
+    options: ConnectOptions,
+    given: Vec<Arc<Endpoint>>,
+    /// Holds only ids of the latest member list.
+    found: Mutex<HashMap<u64, Arc<Endpoint>>>,
+}
+
+impl Members {
+    pub(crate) fn new(client: Client, options: ConnectOptions) -> keystead_client::Result<Members> {
+        let given = options.endpoints.iter();
+        let given = given.map(|address| Endpoint::new(address, &options).map(Arc::new));
+        let given = given.collect::<Result<_, _>>()?;
+        Ok(Members {
+            client: client.with_options(CallOptions {
+                requires_leader: false,
+                ..options.call
+            }),
+            options,
+            given,
+            found: Mutex::new(HashMap::new()),
+        })
+    }
+
+    /// Fetches a report from the first of the user's endpoints that answers.
+    pub(crate) async fn report_of_any(&self, path: &str) -> Result<Response<Bytes>, Refusal> {
+        let mut report = Err(Refusal::new(Code::Unavailable, "there is no endpoint"));
+        for endpoint in &self.given {
+            report = endpoint.report(path).await;
+            if report.is_ok() {
+                break;
+            }
+        }
+        report
+    }
+
+    /// Returns the address at which a member answers. The caller must [`Members::forget`] it when it stops answering.
+    pub(crate) async fn find(
+        &self,
+        id: u64,
+        token: Option<HeaderValue>,
+    ) -> Result<Arc<Endpoint>, Refusal> {
+        if let Some(endpoint) = self.found.lock().get(&id) {
+            return Ok(endpoint.clone());
+        }
+        let member = self.listed(id, token.clone()).await?;
+        let ask = |candidates| answering_as(id, candidates, token.as_ref());
+        let endpoint = match timeout(HEAD_START, ask(self.given.clone())).await {
+            Ok(Err(refusal)) if !concerns_user(&refusal) => ask(self.advertised(&member)).await?,
+            Ok(given) => given?,
+            Err(_) => ask([self.given.clone(), self.advertised(&member)].concat()).await?,
+        };
+        self.found.lock().insert(id, endpoint.clone());
+        Ok(endpoint)
+    }
+
+    /// Makes the next request search again, because the member may have moved.
+    pub(crate) fn forget(&self, id: u64) {
+        self.found.lock().remove(&id);
+    }
+
+    async fn listed(&self, id: u64, token: Option<HeaderValue>) -> Result<Member, Refusal> {
+        self.client.ready().await?;
+        let relay = Relay::new(&self.client, token);
+        let list = relay.read("/etcdserverpb.Cluster/MemberList", &[]).await?;
+        let list = MemberListResponse::decode(list)
+            .map_err(|error| Refusal::new(Code::Internal, error))?;
+        let is_listed = |id: &u64| list.members.iter().any(|member| member.id == *id);
+        self.found.lock().retain(|id, _| is_listed(id));
+        let member = list.members.into_iter().find(|member| member.id == id);
+        member.ok_or_else(|| Refusal::new(Code::NotFound, "etcdserver: member not found"))
+    }
+
+    fn advertised(&self, member: &Member) -> Vec<Arc<Endpoint>> {
+        let urls = member.client_urls.iter();
+        urls.filter(|url| may_call(url, &self.options.endpoints))
+            .filter_map(|url| Endpoint::new(url, &self.options).ok().map(Arc::new))
+            .collect()
+    }
+}
+
+/// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
+/// socket file is not on this machine.
+fn may_call(url: &str, given: &[String]) -> bool {
+    let is_encrypted = |url: &str| url.to_ascii_lowercase().starts_with("https://");
+    is_encrypted(url) || (url.starts_with("http://") && !given.iter().any(|it| is_encrypted(it)))
+}
+
+/// Asks all candidates at once, and returns the first that is the member.
+async fn answering_as(
+    id: u64,
+    candidates: Vec<Arc<Endpoint>>,
+    token: Option<&HeaderValue>,
+) -> Result<Arc<Endpoint>, Refusal> {
+    let mut answers = FuturesUnordered::new();
+    for endpoint in candidates {
+        answers.push(async move { (endpoint.member_id(token.cloned()).await, endpoint) });
+    }
+    let mut last = Refusal::new(
+        Code::Unavailable,
+        "the member advertises no address at which keystead ui finds it; add one to --endpoints",
+    );
+    while let Some((answer, endpoint)) = answers.next().await {
+        match answer {
+            Ok(found) if found == id => return Ok(endpoint),
+            Ok(_) => {}
+            Err(refusal) if concerns_user(&refusal) => return Err(refusal),
+            Err(refusal) => last = refusal,
+        }
+    }
+    Err(last)
+}
+
+/// Whether every member would refuse in the same way.
+fn concerns_user(refusal: &Refusal) -> bool {
+    matches!(refusal.code, Code::PermissionDenied | Code::Unauthenticated)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_that_were_given_for_tls_are_not_sent_without_it() {
+        for (url, given, expected) in [
+            ("https://b:1", "https://a:1", true),
+            ("http://b:1", "https://a:1", false),
+            ("http://b:1", "a:1", true),
+            ("unix:///run/b", "a:1", false),
+        ] {
+            assert_eq!(
+                may_call(url, &[given.to_owned()]),
+                expected,
+                "{url} {given}"
+            );
+        }
+    }
+}

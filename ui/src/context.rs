@@ -1,0 +1,100 @@
+//! What a server tells the page about itself in `context.json`. The content security policy follows from it.
+
+use std::collections::BTreeSet;
+
+use http::Uri;
+use serde::Serialize;
+
+/// The program that serves the page, and what the page may do through it.
+#[derive(Debug, Serialize)]
+pub struct Context {
+    server: &'static str,
+    changes: bool,
+    lent: Option<Lent>,
+    /// The origins besides its own that the page may call.
+    pub(crate) origins: BTreeSet<String>,
+}
+
+/// The credentials that `keystead ui` adds to the page's calls.
+#[derive(Clone, Debug, Serialize)]
+#[serde(tag = "by", rename_all = "lowercase")]
+pub enum Lent {
+    /// It logs in with a password.
+    Password {
+        /// The user's name.
+        user: String,
+    },
+    /// It presents a client certificate.
+    Certificate,
+}
+
+/// Whether the page may learn the hosts of the members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hosts {
+    /// It may call only these hosts.
+    Named,
+    /// It may call any host at the members' ports. With authentication only users may list the members, but the page
+    /// loads before the login.
+    Hidden,
+}
+
+impl Context {
+    /// The context of a member. The page asks the other members for their status at `client_urls`.
+    pub fn of_member<'a>(client_urls: impl IntoIterator<Item = &'a str>, hosts: Hosts) -> Context {
+        let urls = client_urls.into_iter();
+        Context {
+            server: "member",
+            changes: true,
+            lent: None,
+            origins: urls.filter_map(|url| origin(url, hosts)).collect(),
+        }
+    }
+
+    /// The context of `keystead ui`, which passes on the calls to all members.
+    pub fn of_command(allows_changes: bool, lent: Option<Lent>) -> Context {
+        Context {
+            server: "command",
+            changes: allows_changes,
+            lent,
+            origins: BTreeSet::new(),
+        }
+    }
+}
+
+/// Returns a URL's origin as a content security policy writes it, or None if a browser cannot call it.
+fn origin(url: &str, hosts: Hosts) -> Option<String> {
+    let url: Uri = url.parse().ok()?;
+    let (scheme, default_port) = match url.scheme_str()? {
+        "http" => ("http", 80),
+        "https" => ("https", 443),
+        _ => return None,
+    };
+    // A policy has no form for other hosts, such as IPv6 addresses.
+    let is_plain = |host: &&str| {
+        host.bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b".-".contains(&it))
+    };
+    let host = url.host().filter(|_| hosts == Hosts::Named);
+    let host = host.filter(is_plain).unwrap_or("*").to_ascii_lowercase();
+    let port = url.port_u16().unwrap_or(default_port);
+    Some(format!("{scheme}://{host}:{port}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_url_becomes_one_source_of_the_policy() {
+        for (url, expected) in [
+            ("http://10.0.0.2:2379", Some("http://10.0.0.2:2379")),
+            ("https://M1.example/v3", Some("https://m1.example:443")),
+            ("http://[::1]:2379", Some("http://*:2379")),
+            ("http://a;sandbox:1", Some("http://*:1")),
+            ("http://a:1 'unsafe-inline'", None),
+            ("unix://localhost:2379", None),
+        ] {
+            assert_eq!(origin(url, Hosts::Named).as_deref(), expected, "{url}");
+        }
+    }
+}
