@@ -1,0 +1,137 @@
+// A cluster of Keystead or etcd for one test, and the command line for it.
+
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { ETCD, KEYSTEAD, Program, eventually, findProgram, freePort, skip } from "./programs.js";
+
+/** @import { TestContext } from "node:test" */
+/** @typedef {"Keystead" | "etcd"} Kind */
+/** @typedef {{ name: string, url: string, peerUrl: string, program?: Program }} Member */
+
+/** @type {Kind[]} */
+export const KINDS = ["Keystead", "etcd"];
+
+const folders = mkdtempSync(join(tmpdir(), "keystead-test-"));
+process.on("exit", () => rmSync(folders, { recursive: true, force: true, maxRetries: 3 }));
+
+export class Cluster {
+  /** @type {Member[]} */
+  members = [];
+  /** The flags of every member. @type {string[]} */
+  flags = ["--bcrypt-cost=4"];
+  /** The options with which the command line gets in. @type {string[]} */
+  credentials = [];
+  folder = mkdtempSync(join(folders, "cluster-"));
+
+  /** @param {TestContext} t @param {Kind} kind */
+  constructor(t, kind) {
+    this.t = t;
+    this.kind = kind;
+  }
+
+  /**
+   * Starts a cluster. Skips the test and returns nothing if a program is missing. etcd runs without its gateway, so
+   * that `keystead ui` cannot rely on it.
+   * @param {TestContext} t
+   * @param {Kind} kind
+   * @param {{ size?: number, flags?: string[], tls?: "server" | "mutual" }} [options]
+   */
+  static async start(t, kind, { size = 1, flags = [], tls } = {}) {
+    if (kind === "etcd" && !existsSync(ETCD)) return skip(t, "etcd is missing: tests/oracle/build builds it");
+    if (tls && !findProgram("openssl")) return skip(t, "openssl is missing");
+    const cluster = new Cluster(t, kind);
+    cluster.flags.push(...(kind === "etcd" ? ["--enable-grpc-gateway=false"] : []), ...flags);
+    if (tls) await cluster.#encrypt(tls);
+    for (let number = 1; number <= size; number++) {
+      const url = `${tls ? "https" : "http"}://127.0.0.1:${await freePort()}`;
+      cluster.members.push({ name: `m${number}`, url, peerUrl: `http://127.0.0.1:${await freePort()}` });
+    }
+    cluster.members.forEach((member) => cluster.launch(member));
+    await eventually(() => cluster.run("endpoint", "health"));
+    return cluster;
+  }
+
+  /** One self-signed certificate with the name `root` serves as authority, member and client. @param {string} tls */
+  async #encrypt(tls) {
+    const [certificate, key] = [join(this.folder, "root.crt"), join(this.folder, "root.key")];
+    const request = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=root";
+    const extensions = ["-addext", "subjectAltName=IP:127.0.0.1"];
+    const args = [...request.split(" "), ...extensions, "-out", certificate, "-keyout", key];
+    await new Program(this.t, "openssl", args).output();
+    this.flags.push(`--cert-file=${certificate}`, `--key-file=${key}`);
+    this.credentials.push(`--cacert=${certificate}`);
+    if (tls === "mutual") {
+      this.flags.push("--client-cert-auth", `--trusted-ca-file=${certificate}`);
+      this.credentials.push(`--cert=${certificate}`, `--key=${key}`);
+    }
+  }
+
+  /** Starts a member, or starts it again. @param {Member} member */
+  launch(member) {
+    const flags = [
+      `--name=${member.name}`,
+      `--data-dir=${join(this.folder, member.name)}`,
+      `--listen-client-urls=${member.url}`,
+      `--advertise-client-urls=${member.url}`,
+      `--listen-peer-urls=${member.peerUrl}`,
+      `--initial-advertise-peer-urls=${member.peerUrl}`,
+      `--initial-cluster=${this.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",")}`,
+      ...this.flags,
+    ];
+    member.program =
+      this.kind === "etcd" ? new Program(this.t, ETCD, flags) : new Program(this.t, KEYSTEAD, ["serve", ...flags]);
+  }
+
+  /** @param {Member} member */
+  async kill(member) {
+    await member.program?.stop("SIGKILL");
+  }
+
+  /** Starts a command of `keystead` for this cluster. @param {string[]} args */
+  command(...args) {
+    const endpoints = args.some((arg) => arg.startsWith("--endpoints="))
+      ? []
+      : [`--endpoints=${this.members.map(({ url }) => url).join(",")}`];
+    const patience = ["--command-timeout=60s", "--dial-timeout=20s"];
+    return new Program(this.t, KEYSTEAD, [...endpoints, ...patience, ...this.credentials, ...args]);
+  }
+
+  /** Runs a command that must succeed, and returns its output. @param {string[]} args */
+  run(...args) {
+    return this.command(...args).output();
+  }
+
+  /** Returns a key's value; empty if there is no such key. @param {string} key */
+  async value(key) {
+    return (await this.run("get", key, "--print-value-only")).replace(/\n$/, "");
+  }
+
+  /** Adds the users `root` and `reader`, who may only read `open/`. Their password is `secret`. */
+  async enableAuthentication() {
+    await this.run("user", "add", "root:secret");
+    await this.run("user", "grant-role", "root", "root");
+    await this.run("role", "add", "readers");
+    await this.run("role", "grant-permission", "readers", "--prefix", "read", "open/");
+    await this.#addReader();
+    await this.run("auth", "enable");
+    if (!this.flags.includes("--client-cert-auth")) this.credentials.push("--user=root:secret");
+  }
+
+  /** Ends the tokens of `reader`, as their time would. A short lifetime would also end them at the wrong moments. */
+  async expireReaderTokens() {
+    await this.run("user", "delete", "reader");
+    await this.#addReader();
+  }
+
+  async #addReader() {
+    await this.run("user", "add", "reader:secret");
+    await this.run("user", "grant-role", "reader", "readers");
+  }
+
+  /** Starts `keystead ui`, and returns its link. `--user=` lends no password. @param {string[]} args */
+  ui(...args) {
+    return this.command("ui", ...args).firstLine();
+  }
+}

@@ -1,0 +1,35 @@
+// Plain requests, with headers that `fetch` would not let a test choose.
+
+import { once } from "node:events";
+import { request } from "node:http";
+import { text } from "node:stream/consumers";
+
+import { PATIENCE_MS } from "./programs.js";
+
+/** @import { IncomingMessage, OutgoingHttpHeaders } from "node:http" */
+
+/** The headers that ask for a WebSocket. */
+export const HANDSHAKE = {
+  connection: "Upgrade",
+  upgrade: "websocket",
+  "sec-websocket-version": "13",
+  "sec-websocket-key": btoa("sixteen bytes..."),
+};
+
+/**
+ * Sends a GET request, or with `json` a POST request, to `path` as seen from the page at `link`.
+ * @param {string} link
+ * @param {string} path
+ * @param {{ json?: object, headers?: OutgoingHttpHeaders }} [options]
+ */
+export async function send(link, path, { json, headers } = {}) {
+  const options = { method: json ? "POST" : "GET", headers, agent: false, signal: AbortSignal.timeout(PATIENCE_MS) };
+  const sent = request(new URL(path, link), options);
+  sent.on("upgrade", (answer, socket) => {
+    socket.destroy();
+    sent.emit("response", answer);
+  });
+  const [answer] = /** @type {[IncomingMessage]} */ (await once(sent.end(JSON.stringify(json)), "response"));
+  const body = answer.statusCode === 101 ? "" : await text(answer);
+  return { status: answer.statusCode, headers: answer.headers, body, json: () => JSON.parse(body) };
+}
