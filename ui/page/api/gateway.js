@@ -1,0 +1,182 @@
+// Calls etcd's JSON gateway. All addresses are relative to the page, so it works below any path.
+
+import { session } from "./session.js";
+
+/** @import { Answers, Context } from "./wire.d.ts" */
+
+/** The longest wait for an answer. A server gives up on a write after seven seconds. */
+const TIMEOUT_MS = 15_000;
+
+/** The largest answer that the page reads. */
+const MAX_ANSWER_BYTES = 32 * 1024 * 1024;
+
+/** Browsers open six connections to a host. One list of calls leaves some of them to the rest of the page. */
+const PARALLEL_CALLS = 3;
+
+/** A call that failed. */
+export class CallError extends Error {
+  /**
+   * @param {"unavailable" | "login" | "denied" | "compacted" | "too large" | "refused"} kind
+   * @param {string} message
+   */
+  constructor(kind, message) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+/**
+ * @param {unknown} error
+ * @param {CallError["kind"]} kind
+ */
+export function failedAs(error, kind) {
+  return error instanceof CallError && error.kind === kind;
+}
+
+/**
+ * For `catch`: turns one kind of failure into undefined.
+ * @param {CallError["kind"]} kind
+ */
+export function ignore(kind) {
+  return (/** @type {unknown} */ error) => {
+    if (!failedAs(error, kind)) throw error;
+    return undefined;
+  };
+}
+
+/**
+ * Makes a call as the user of this tab. If the server wants a login, the session notes that.
+ * @template {keyof Answers} Path
+ * @param {Path} path
+ * @param {object} request
+ * @param {AbortSignal} [signal]
+ */
+export async function call(path, request, signal) {
+  const { login } = session;
+  try {
+    return await post("../", path, request, { signal, token: login?.token });
+  } catch (error) {
+    if (failedAs(error, "login") && login === session.login) session.challenge = login ? "expired" : "missing";
+    throw error;
+  }
+}
+
+/**
+ * Makes a call to the member at `base`.
+ * @template {keyof Answers} Path
+ * @param {string} base
+ * @param {Path} path
+ * @param {object} request
+ * @param {{ signal?: AbortSignal | undefined, token?: string | undefined }} options
+ */
+export async function post(base, path, request, { signal, token }) {
+  const headers = { "content-type": "application/json", ...authorization(token) };
+  const body = encodeRequest(request);
+  const text = await fetchText(`${base}v3/${path}`, signal, { method: "POST", headers, body });
+  return /** @type {Answers[Path]} */ (parse(text));
+}
+
+/**
+ * @param {string | undefined} token
+ * @returns {Record<string, string>}
+ */
+export function authorization(token) {
+  return token ? { authorization: token } : {};
+}
+
+/** @param {AbortSignal} signal */
+export async function readContext(signal) {
+  return /** @type {Context} */ (parse(await fetchText("context.json", signal)));
+}
+
+/** @param {object} request */
+export function encodeRequest(request) {
+  return JSON.stringify(request, (_, /** @type {unknown} */ value) => (typeof value === "bigint" ? `${value}` : value));
+}
+
+/**
+ * Makes a call for each item, a few at a time, and keeps their order.
+ * @template Item, Result
+ * @param {Item[]} items
+ * @param {(item: Item) => Promise<Result>} read
+ */
+export async function callEach(items, read) {
+  /** @type {Result[]} */
+  const results = [];
+  const queue = items.entries();
+  const work = async () => {
+    for (const [index, item] of queue) results[index] = await read(item);
+  };
+  await Promise.all(Array.from({ length: PARALLEL_CALLS }, work));
+  return results;
+}
+
+/**
+ * @param {string} url
+ * @param {AbortSignal | undefined} signal
+ * @param {RequestInit} [init]
+ */
+export async function fetchText(url, signal, init) {
+  const limited = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])]);
+  try {
+    const response = await fetch(url, { ...init, signal: limited });
+    const text = await readBody(response);
+    if (!response.ok) throw refusal(response.status, text);
+    return text;
+  } catch (error) {
+    if (error instanceof CallError) throw error;
+    throw new CallError(
+      "unavailable",
+      limited.aborted ? "the server did not answer in time" : "the server cannot be reached",
+    );
+  }
+}
+
+/** @param {Response} response */
+async function readBody({ body }) {
+  if (!body) return "";
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  let text = "";
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    text += chunk.value;
+    if (text.length > MAX_ANSWER_BYTES) {
+      await reader.cancel();
+      throw new CallError("too large", "the answer is too large for this page; use the command line");
+    }
+  }
+  return text;
+}
+
+/**
+ * @param {number} status
+ * @param {string} body
+ */
+function refusal(status, body) {
+  if (body.startsWith("CommonName of client")) {
+    return new CallError(
+      "refused",
+      "this member takes no client certificates from browsers; run `keystead ui` instead",
+    );
+  }
+  const told = body.startsWith("{") ? /** @type {{ message?: string }} */ (parse(body)).message : undefined;
+  const message = told?.replace(/^etcdserver: (mvcc: )?/, "") ?? `the server answered with HTTP status ${status}`;
+  if (/user name is empty|invalid auth token|revision of auth store is old/.test(message)) {
+    return new CallError("login", message);
+  }
+  if (message.includes("has been compacted")) return new CallError("compacted", message);
+  if (message.includes("larger than max")) return new CallError("too large", message);
+  if (status === 403) return new CallError("denied", message);
+  return new CallError(status >= 502 || status === 408 ? "unavailable" : "refused", message);
+}
+
+/**
+ * @param {string} text
+ * @returns {unknown}
+ */
+function parse(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new CallError("unavailable", "the answer is not JSON; a proxy may have sent it");
+  }
+}

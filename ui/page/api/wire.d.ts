@@ -1,0 +1,81 @@
+// The answers of etcd's JSON gateway, as far as the page reads them. Bytes are base64, 64-bit integers are decimal
+// strings, and a field with its default value is missing.
+
+export interface Header {
+  member_id?: string;
+  cluster_id?: string;
+  revision?: string;
+}
+
+export interface KeyValue {
+  key: string;
+  value?: string;
+  create_revision?: string;
+  mod_revision?: string;
+  version?: string;
+  lease?: string;
+}
+
+export interface RangeResponse {
+  header?: Header;
+  kvs?: KeyValue[];
+  more?: boolean;
+  count?: string;
+}
+
+export interface WatchResponse {
+  header?: Header;
+  watch_id?: string;
+  created?: boolean;
+  canceled?: boolean;
+  cancel_reason?: string;
+  compact_revision?: string;
+  events?: { type?: "PUT" | "DELETE"; kv: KeyValue }[];
+}
+
+export interface StatusResponse {
+  header?: Header;
+  version?: string;
+  leader?: string;
+  raftIndex?: string;
+  raftTerm?: string;
+  raftAppliedIndex?: string;
+  dbSize?: string;
+  dbSizeInUse?: string;
+  dbSizeQuota?: string;
+  errors?: string[];
+}
+
+/** The answer for each path below `/v3/`. */
+export interface Answers {
+  "kv/range": RangeResponse;
+  "kv/txn": {
+    header?: Header;
+    succeeded?: boolean;
+    responses?: { response_range?: RangeResponse }[];
+  };
+  "lease/leases": { leases?: { ID: string }[] };
+  "lease/timetolive": { TTL?: string; grantedTTL?: string; keys?: string[] };
+  "cluster/member/list": {
+    members?: { ID: string; name?: string; clientURLs?: string[]; peerURLs?: string[]; isLearner?: boolean }[];
+  };
+  "maintenance/status": StatusResponse;
+  "auth/status": { enabled?: boolean; authRevision?: string };
+  "auth/authenticate": { token: string };
+  "auth/user/list": { users?: string[] };
+  "auth/user/get": { roles?: string[] };
+  "auth/role/list": { roles?: string[] };
+  "auth/role/get": { perm?: { permType?: "READ" | "WRITE" | "READWRITE"; key?: string; range_end?: string }[] };
+}
+
+/** What the server of the page says about itself in `context.json`. */
+export interface Context {
+  /** A member, or the command `keystead ui`. */
+  server: "member" | "command";
+  /** Whether it passes writes on. */
+  changes: boolean;
+  /** The credentials that the command adds to calls without a token. */
+  lent: { by: "password" | "certificate"; user?: string } | null;
+  /** The other members that the content security policy lets the page call. */
+  origins?: string[];
+}

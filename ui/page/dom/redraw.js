@@ -1,0 +1,27 @@
+// Schedules the drawing of the page. Whatever changes a state calls `redraw`, and the whole page is drawn from the
+// states once for many such calls.
+
+/** After a drawing, the next one waits this many times as long as it took, so a busy cluster cannot freeze the tab. */
+const PAUSE_FACTOR = 3;
+
+/** @type {(() => void) | undefined} */
+let draw;
+let isScheduled = false;
+let earliest = 0;
+
+/** @param {() => void} drawPage */
+export function startDrawing(drawPage) {
+  draw = drawPage;
+  draw();
+}
+
+export function redraw() {
+  if (isScheduled) return;
+  isScheduled = true;
+  setTimeout(() => {
+    isScheduled = false;
+    const started = performance.now();
+    draw?.();
+    earliest = performance.now() + PAUSE_FACTOR * (performance.now() - started);
+  }, earliest - performance.now());
+}

@@ -1,0 +1,62 @@
+// Keys and values are bytes. The page holds them as strings with one character for each byte, as `atob` returns them,
+// so that `<` orders keys as the server does. This file converts between them and text.
+
+/** @typedef {string} Bytes */
+
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const encoder = new TextEncoder();
+
+/** Characters that are invisible, or that reorder the text around them. */
+const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+
+/** @param {Bytes} bytes */
+export function toArray(bytes) {
+  const array = new Uint8Array(bytes.length);
+  for (let index = 0; index < bytes.length; index++) array[index] = bytes.charCodeAt(index);
+  return array;
+}
+
+/**
+ * @param {string} text
+ * @returns {Bytes}
+ */
+export function fromText(text) {
+  return Array.from(encoder.encode(text), (byte) => String.fromCharCode(byte)).join("");
+}
+
+/**
+ * Decodes UTF-8. Returns undefined for other bytes.
+ * @param {Bytes} bytes
+ */
+export function toText(bytes) {
+  if (!/[\x80-\xff]/.test(bytes)) return bytes;
+  try {
+    return decoder.decode(toArray(bytes));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Writes bytes as one line of text, with `\xNN` for what cannot be shown. Different keys never get the same text.
+ * @param {Bytes} bytes
+ */
+export function printable(bytes) {
+  const unambiguous = bytes.replace(/\\(?=x[0-9a-f]{2})/g, escaped);
+  const text = toText(unambiguous) ?? unambiguous.replace(/[\x80-\xff]/g, escaped);
+  return text.replace(INVISIBLE, (character) => escaped(fromText(character)));
+}
+
+/**
+ * The inverse of `printable`.
+ * @param {string} text
+ * @returns {Bytes}
+ */
+export function fromPrintable(text) {
+  return fromText(text).replace(/\\x[0-9a-f]{2}/g, (escape) => String.fromCharCode(parseInt(escape.slice(2), 16)));
+}
+
+/** @param {Bytes} bytes */
+function escaped(bytes) {
+  return Array.from(bytes, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`).join("");
+}

@@ -1,0 +1,115 @@
+// Reads and writes JSON without loss. `JSON.parse` rounds 64-bit integers, such as lease ids, and reorders fields.
+
+import { toText } from "./bytes.js";
+
+/** @import { Bytes } from "./bytes.js" */
+/** @typedef {null | boolean | string | JsonNumber | Json[] | JsonObject} Json */
+
+/** Deeper documents are shown as text, so that no recursion exhausts the stack. */
+const MAX_DEPTH = 100;
+
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]|[^\s,:[\]{}"]+/g;
+
+/** A number, with the digits that were written. */
+export class JsonNumber {
+  /** @param {string} digits */
+  constructor(digits) {
+    this.digits = digits;
+  }
+}
+
+/** @extends {Map<string, Json>} */
+export class JsonObject extends Map {
+  /** @param {string} name */
+  string(name) {
+    const field = this.get(name);
+    return typeof field === "string" ? field : undefined;
+  }
+
+  /** @param {string} name */
+  number(name) {
+    const field = this.get(name);
+    return field instanceof JsonNumber ? Number(field.digits) : undefined;
+  }
+
+  /** @param {string} name */
+  integer(name) {
+    const field = this.get(name);
+    return field instanceof JsonNumber && /^-?\d+$/.test(field.digits) ? BigInt(field.digits) : undefined;
+  }
+
+  /** @param {string} name */
+  object(name) {
+    const field = this.get(name);
+    return field instanceof JsonObject ? field : undefined;
+  }
+}
+
+/**
+ * Returns undefined if the text is not JSON, is nested too deeply or names a field twice.
+ * @param {string} text
+ * @returns {Json | undefined}
+ */
+export function parseJson(text) {
+  try {
+    // The browser checks the grammar, so `read` can ignore commas and colons.
+    JSON.parse(text);
+    const tokens = text.matchAll(TOKEN);
+    const next = () => tokens.next().value?.[0] ?? "";
+    return read(next(), next, 0);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns undefined unless a stored value is a JSON object.
+ * @param {Bytes} value
+ */
+export function parseObject(value) {
+  const json = parseJson(toText(value) ?? "");
+  return json instanceof JsonObject ? json : undefined;
+}
+
+/**
+ * @param {string} token
+ * @param {() => string} next
+ * @param {number} depth
+ * @returns {Json}
+ */
+function read(token, next, depth) {
+  if (depth > MAX_DEPTH) throw new RangeError("the document is nested too deeply");
+  if (token === "[") {
+    const items = [];
+    for (let item = next(); item !== "]"; item = next()) items.push(read(item, next, depth + 1));
+    return items;
+  }
+  if (token === "{") {
+    const fields = new JsonObject();
+    for (let quoted = next(); quoted !== "}"; quoted = next()) {
+      const name = String(JSON.parse(quoted));
+      if (fields.has(name)) throw new SyntaxError("a field occurs twice");
+      fields.set(name, read(next(), next, depth + 1));
+    }
+    return fields;
+  }
+  if (token.startsWith('"')) return String(JSON.parse(token));
+  if (token === "null") return null;
+  return token === "true" || token === "false" ? token === "true" : new JsonNumber(token);
+}
+
+/**
+ * Writes JSON with one field or item on each line.
+ * @param {Json} json
+ * @returns {string}
+ */
+export function formatJson(json, indent = "") {
+  const inner = `${indent}  `;
+  const block = (/** @type {string[]} */ lines) =>
+    lines.length === 0 ? "" : `\n${inner}${lines.join(`,\n${inner}`)}\n${indent}`;
+  if (Array.isArray(json)) return `[${block(json.map((item) => formatJson(item, inner)))}]`;
+  if (json instanceof JsonObject) {
+    return `{${block([...json].map(([name, field]) => `${JSON.stringify(name)}: ${formatJson(field, inner)}`))}}`;
+  }
+  return json instanceof JsonNumber ? json.digits : JSON.stringify(json);
+}

@@ -1,0 +1,36 @@
+// Starts the page. Imports run one way:
+//
+//   views/    one function for each screen, from the address and the data to elements
+//   widgets/  the parts that several views share
+//   model/    what the views show: how it is read, and when it is outdated
+//   api/      calls and watches of etcd's JSON gateway
+//   dom/      drawing, addresses, and the loops that keep data current
+//   formats/  bytes, JSON, YAML and differences, without I/O
+
+import { render } from "./dom/element.js";
+import { dropUnused, refresh } from "./dom/live.js";
+import { redraw, startDrawing } from "./dom/redraw.js";
+import { page } from "./views/page.js";
+import { handleShortcut } from "./views/shortcuts.js";
+import { closeDialog } from "./widgets/dialog.js";
+import { applyTheme } from "./widgets/theme.js";
+
+/** Ages and countdowns are shown in whole seconds. */
+const CLOCK_MS = 1000;
+
+const root = /** @type {HTMLElement} */ (document.getElementById("page"));
+
+applyTheme();
+startDrawing(() => {
+  render(root, page());
+  dropUnused();
+});
+
+addEventListener("hashchange", () => {
+  closeDialog();
+  redraw();
+});
+addEventListener("keydown", handleShortcut);
+addEventListener("online", refresh);
+document.addEventListener("visibilitychange", refresh);
+setInterval(() => document.hidden || redraw(), CLOCK_MS);

@@ -1,0 +1,74 @@
+// Finds out who the user is, and which keys they may read. The server refuses a range that is readable only in part,
+// so every read of the page is cut to these ranges.
+
+import { call, callEach, ignore, readContext } from "../api/gateway.js";
+import { checkReadable } from "../api/kv.js";
+import { ALL_KEYS, decodeRange, merged } from "../api/ranges.js";
+import { session } from "../api/session.js";
+import { refresh, sleep } from "../dom/live.js";
+
+/** @import { Range } from "../api/ranges.js" */
+/** @import { Context } from "../api/wire.d.ts" */
+/** @import { Source } from "../dom/live.js" */
+/**
+ * @typedef {object} Access
+ * @property {Context} context
+ * @property {string | undefined} user Unknown if a certificate names the user.
+ * @property {Range[]} readable
+ * @property {boolean} isLimited Whether the server refuses some keys.
+ */
+/** @typedef {{ name: string, permissions: { range: Range, reads: boolean, writes: boolean }[] }} Role */
+
+const POLL_MS = 15_000;
+
+/** @type {Source<Access>} */
+export const accessSource = {
+  async load({ signal, previous }) {
+    const [context, readsAll] = await Promise.all([
+      // The context is read once, because it belongs to the content security policy of this document.
+      previous?.context ?? readContext(signal),
+      checkReadable(ALL_KEYS, signal).catch(ignore("denied")),
+    ]);
+    const user = session.login?.user ?? context.lent?.user;
+    const readable = readsAll || user === undefined ? [ALL_KEYS] : await readableBy(user, signal);
+    // The views load again once they have been drawn with the new ranges.
+    if (previous && JSON.stringify(previous.readable) !== JSON.stringify(readable)) setTimeout(refresh, 100);
+    return { context, user, readable, isLimited: !readsAll };
+  },
+  outdated: (_, { signal }) => sleep(POLL_MS, signal),
+};
+
+/**
+ * @param {string} user
+ * @param {AbortSignal} signal
+ */
+async function readableBy(user, signal) {
+  const roles = await callEach(await readRolesOf(user, signal), (name) => readRole(name, signal));
+  const permissions = roles.flatMap((role) => role.permissions);
+  return merged(permissions.filter(({ reads }) => reads).map(({ range }) => range));
+}
+
+/**
+ * @param {string} name
+ * @param {AbortSignal} signal
+ */
+export async function readRolesOf(name, signal) {
+  return (await call("auth/user/get", { name }, signal)).roles ?? [];
+}
+
+/**
+ * @param {string} name
+ * @param {AbortSignal} signal
+ * @returns {Promise<Role>}
+ */
+export async function readRole(name, signal) {
+  // A user may have the role root without that role having been added.
+  if (name === "root") return { name, permissions: [{ range: ALL_KEYS, reads: true, writes: true }] };
+  const { perm = [] } = await call("auth/role/get", { role: name }, signal);
+  const permissions = perm.map(({ permType = "READ", ...range }) => ({
+    range: decodeRange(range),
+    reads: permType !== "WRITE",
+    writes: permType !== "READ",
+  }));
+  return { name, permissions };
+}

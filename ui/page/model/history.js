@@ -1,0 +1,98 @@
+// A key and its earlier versions. Each version names the revision before which its predecessor can be read. That trail
+// ends at the creation of the key; what was before a deletion takes a replay of the store's whole history.
+
+import { ignore } from "../api/gateway.js";
+import { readKey } from "../api/kv.js";
+import { keyRange } from "../api/ranges.js";
+import { replay, watch } from "../api/watch.js";
+
+/** @import { KeyValue } from "../api/kv.js" */
+/** @import { Source } from "../dom/live.js" */
+/** @import { Bytes } from "../formats/bytes.js" */
+/**
+ * @typedef {object} History
+ * @property {KeyValue[]} versions The newest comes first. A deletion has version 0.
+ * @property {"more" | "limit" | "created" | "compacted" | "beginning"} end What is before the oldest one.
+ * @property {bigint} revision
+ */
+
+/** The most history that the page holds. */
+const KEPT = { versions: 200, bytes: 16 * 1024 * 1024 };
+
+/**
+ * A key as it is, or as it was at a revision.
+ * @param {Bytes} key
+ * @returns {Source<{ entry: KeyValue | undefined, revision: bigint }>}
+ */
+export function keySource(key, at = 0n) {
+  return {
+    load: ({ signal }) => readKey(key, signal, at),
+    outdated: ({ revision }, { signal }) => watch(at ? [] : [keyRange(key)], revision, signal),
+  };
+}
+
+/**
+ * The versions since the key was last created.
+ * @param {Bytes} key
+ * @param {() => number} wanted How many versions to read.
+ * @returns {Source<History>}
+ */
+export function historySource(key, wanted) {
+  return {
+    async load({ signal, previous }) {
+      const known = (/** @type {bigint} */ created, /** @type {bigint} */ version) =>
+        previous?.versions.find((entry) => entry.createRevision === created && entry.version === version);
+      const { entry, revision } = await readKey(key, signal);
+      const versions = [];
+      let next = entry && (known(entry.createRevision, entry.version) ?? entry);
+      while (next) {
+        versions.push(next);
+        if (next.version === 1n) break;
+        if (isTooMuch(versions)) return { versions, end: "limit", revision };
+        if (versions.length > wanted()) return { versions, end: "more", revision };
+        next =
+          known(next.createRevision, next.version - 1n) ??
+          (await readKey(key, signal, next.modRevision - 1n).catch(ignore("compacted")))?.entry;
+        if (!next) return { versions, end: "compacted", revision };
+      }
+      return { versions, end: "created", revision };
+    },
+    outdated: ({ revision }, { signal }) => watch([keyRange(key)], revision, signal),
+  };
+}
+
+/**
+ * All versions that the store still has, and the deletions between them.
+ * @param {Bytes} key
+ * @returns {Source<History>}
+ */
+export function fullHistorySource(key) {
+  return {
+    async load({ signal, previous }) {
+      const { revision } = await readKey(key, signal);
+      /** @type {History} */
+      const history = { versions: [...(previous?.versions ?? [])], end: previous?.end ?? "beginning", revision };
+      const add = (/** @type {KeyValue | undefined} */ change) => {
+        if (!change || change.modRevision <= (history.versions[0]?.modRevision ?? 0n)) return;
+        history.versions.unshift(change);
+        while (isTooMuch(history.versions)) {
+          history.versions.pop();
+          history.end = "limit";
+        }
+      };
+      let oldest = await replay(key, previous?.revision ?? 1n, signal, add);
+      while (oldest) {
+        history.end = "compacted";
+        add((await readKey(key, signal, oldest)).entry);
+        oldest = await replay(key, oldest, signal, add);
+      }
+      return history;
+    },
+    outdated: ({ revision }, { signal }) => watch([keyRange(key)], revision, signal),
+  };
+}
+
+/** @param {KeyValue[]} versions */
+function isTooMuch(versions) {
+  return versions.length > KEPT.versions || versions.reduce((sum, { value }) => sum + value.length, 0) > KEPT.bytes;
+}

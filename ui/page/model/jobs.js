@@ -1,0 +1,75 @@
+// The jobs of `keystead once`, from the records of their last runs. `client/src/job/record.rs` writes them.
+
+import { callEach } from "../api/gateway.js";
+import { Pager } from "../api/pager.js";
+import { prefixRange, within } from "../api/ranges.js";
+import { watch } from "../api/watch.js";
+import { sleep } from "../dom/live.js";
+import { parseObject } from "../formats/json.js";
+import { readLease } from "./leases.js";
+import { decodeProcess } from "./process.js";
+
+/** @import { KeyValue } from "../api/kv.js" */
+/** @import { Range } from "../api/ranges.js" */
+/** @import { Source } from "../dom/live.js" */
+/** @import { Bytes } from "../formats/bytes.js" */
+/** @import { Process } from "./process.js" */
+/**
+ * @typedef {object} Job
+ * @property {Bytes} key
+ * @property {Bytes} name
+ * @property {Process} process
+ * @property {number} everySecs
+ * @property {"running" | "succeeded" | "failed" | "died"} state
+ * @property {{ exitCode: number, tookSecs: number, output: string } | undefined} result
+ */
+
+export const MAX_JOBS = 500;
+
+/** The death of a process changes no key, so running jobs are polled. */
+const POLL_MS = 5000;
+
+/**
+ * @param {Range[]} readable
+ * @param {Bytes} namespace
+ * @returns {Source<{ jobs: Job[], isCut: boolean, revision: bigint }>}
+ */
+export function jobsSource(readable, namespace) {
+  const prefix = `${namespace}__jobs/`;
+  const ranges = within(readable, prefixRange(prefix));
+  return {
+    async load({ signal }) {
+      const pager = new Pager(ranges, "values");
+      const entries = [];
+      while (!pager.done && entries.length < MAX_JOBS)
+        entries.push(...(await pager.next(signal, MAX_JOBS - entries.length)));
+      const jobs = await callEach(entries, (entry) => readJob(entry, prefix, signal));
+      return { jobs: jobs.filter((job) => job !== undefined), isCut: !pager.done, revision: pager.revision };
+    },
+    outdated({ jobs, revision }, { signal }) {
+      const polls = jobs.some(({ state }) => state === "running") ? [sleep(POLL_MS, signal)] : [];
+      return Promise.race([watch(ranges, revision, signal), ...polls]);
+    },
+  };
+}
+
+/**
+ * @param {KeyValue} entry
+ * @param {Bytes} prefix
+ * @param {AbortSignal} signal
+ * @returns {Promise<Job | undefined>}
+ */
+async function readJob({ key, value }, prefix, signal) {
+  const record = parseObject(value);
+  const [process, everySecs, alive] = [decodeProcess(record), record?.number("every_secs"), record?.integer("alive")];
+  if (!process || everySecs === undefined || alive === undefined) return undefined;
+  const job = { key, name: key.slice(prefix.length), process, everySecs };
+  const ending = record?.object("result");
+  if (!ending) return { ...job, state: (await readLease(alive, signal)) ? "running" : "died", result: undefined };
+  const result = {
+    exitCode: ending.number("exit_code") ?? 0,
+    tookSecs: (ending.number("took_ms") ?? 0) / 1000,
+    output: ending.string("output") ?? "",
+  };
+  return { ...job, state: result.exitCode === 0 ? "succeeded" : "failed", result };
+}

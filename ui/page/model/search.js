@@ -1,0 +1,100 @@
+// Searches keys. Those that begin with the text come from one read. The server has no other index, so the rest is a
+// scan, which ends when it has found enough.
+
+import { countKeys } from "../api/kv.js";
+import { Pager } from "../api/pager.js";
+import { prefixRange, within } from "../api/ranges.js";
+import { fromPrintable, printable } from "../formats/bytes.js";
+
+/** @import { Range } from "../api/ranges.js" */
+/** @import { Bytes } from "../formats/bytes.js" */
+
+/** A search pauses after each such number of matches, and ends at the most. */
+const MATCHES = { step: 100, most: 2000 };
+
+export class Search {
+  #ranges;
+  #direct;
+  #scan;
+  #pattern;
+  /** @type {Set<Bytes>} */
+  #found = new Set();
+  #wanted = MATCHES.step;
+  examined = 0;
+  /** @type {number | undefined} */
+  total;
+
+  /**
+   * @param {Range[]} readable
+   * @param {Bytes} prefix Only keys with this prefix are searched.
+   * @param {string} text The case of its ASCII letters does not matter.
+   * @param {boolean} inValues
+   */
+  constructor(readable, prefix, text, inValues) {
+    const bytes = fromPrintable(text);
+    this.#ranges = within(readable, prefixRange(prefix));
+    this.#direct = new Pager(
+      within(this.#ranges, prefixRange(bytes.startsWith(prefix) ? bytes : prefix + bytes)),
+      "keys",
+    );
+    this.#scan = new Pager(this.#ranges, inValues ? "values" : "keys");
+    this.#pattern = patternFor(bytes);
+  }
+
+  get matches() {
+    return [...this.#found].slice(0, this.#wanted);
+  }
+
+  /** Whether all matches are shown. */
+  get isComplete() {
+    return this.#scan.done && this.#found.size <= this.#wanted;
+  }
+
+  get done() {
+    return this.#scan.done || this.#found.size > this.#wanted;
+  }
+
+  get canFindMore() {
+    return this.#found.size > this.#wanted && this.#wanted < MATCHES.most;
+  }
+
+  findMore() {
+    this.#wanted += MATCHES.step;
+  }
+
+  /** @param {AbortSignal} signal */
+  async step(signal) {
+    if (!this.#direct.done) {
+      for (const { key } of await this.#direct.next(signal, MATCHES.step + 1)) this.#found.add(key);
+      return;
+    }
+    this.total ??= (await countKeys(this.#ranges, signal)).total;
+    const entries = await this.#scan.next(signal);
+    this.examined += entries.length;
+    for (const { key, value } of entries) {
+      if (this.#pattern.test(key) || this.#pattern.test(value)) this.#found.add(key);
+    }
+  }
+
+  /**
+   * A key as text, in three parts: before the match, the match, and after it.
+   * @param {Bytes} key
+   */
+  split(key) {
+    const match = this.#pattern.exec(key);
+    const [start, end] = match ? [match.index, match.index + match[0].length] : [0, 0];
+    return [key.slice(0, start), key.slice(start, end), key.slice(end)].map(printable);
+  }
+}
+
+/**
+ * The flag `i` would also fold the bytes of UTF-8 as if they were Latin-1.
+ * @param {Bytes} bytes
+ */
+function patternFor(bytes) {
+  const literal = (/** @type {string} */ byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`;
+  const parts = Array.from(bytes, (byte) =>
+    /[a-z]/i.test(byte) ? `[${byte.toLowerCase()}${byte.toUpperCase()}]` : literal(byte),
+  );
+  return new RegExp(parts.join(""));
+}

@@ -1,0 +1,62 @@
+// The jobs of `keystead once`, with their last runs.
+
+import { h } from "../dom/element.js";
+import { follow } from "../dom/live.js";
+import { bytesParameter } from "../dom/route.js";
+import { printable } from "../formats/bytes.js";
+import { duration, latency } from "../formats/units.js";
+import { jobsSource, MAX_JOBS } from "../model/jobs.js";
+import { heading, searchField } from "../widgets/controls.js";
+import { keyLink, processName, relativeTime } from "../widgets/links.js";
+import { badge, empty, loaded } from "../widgets/notice.js";
+import { blank, facts } from "../widgets/table.js";
+
+/** @import { Access } from "../model/access.js" */
+/** @import { Job } from "../model/jobs.js" */
+
+/** The escape sequences with which programs colour their output. */
+const COLOURS = /\p{Cc}\[[\d;]*m/gu;
+
+/** @param {Access} access */
+export function jobsView({ readable }) {
+  const namespace = bytesParameter("namespace");
+  const live = follow(`jobs ${namespace}`, jobsSource(readable, namespace));
+  return [
+    heading("Jobs", "What runs once in each period, and how it last went.", searchField("namespace", "Namespace")),
+    loaded(live, ({ jobs, isCut }) => [
+      jobs.length > 0
+        ? jobs.map(card)
+        : empty(
+            "job",
+            "No job has run",
+            "A job appears here with its first run.",
+            "keystead once --every 1h report -- make report",
+          ),
+      isCut && h("p.footnote", `These are the first ${MAX_JOBS} jobs.`),
+    ]),
+  ];
+}
+
+/** @param {Job} job */
+function card({ key, name, process, everySecs, state, result }) {
+  const dueSecs = process.sinceSecs + everySecs;
+  const outcome = {
+    running: badge("accent", "Running"),
+    succeeded: badge("good", "Succeeded"),
+    failed: badge("bad", `Failed with exit code ${result?.exitCode}`),
+    died: badge("bad", "Died without a result"),
+  }[state];
+  const output = result?.output.replace(COLOURS, "").trimEnd();
+  return h(
+    "section.card.job",
+    { key, "aria-label": printable(name) },
+    h("header", h("h2", keyLink(key, printable(name))), outcome, h("p.muted", `Every ${duration(everySecs)}`)),
+    facts([
+      ["Process", processName(process)],
+      ["Started", relativeTime(process.sinceSecs)],
+      ["Took", result ? latency(result.tookSecs) : blank()],
+      [dueSecs * 1000 < Date.now() ? "Became due" : "Due again", relativeTime(dueSecs)],
+    ]),
+    output && h("details", { open: state === "failed" }, h("summary", "Output"), h("pre.code", output)),
+  );
+}

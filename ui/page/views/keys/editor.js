@@ -1,0 +1,184 @@
+// The dialogs that write a key. A write applies only to the revision that the dialog shows. If the key has changed,
+// the dialog shows the new value, and the user decides again.
+
+import { putIfUnchanged } from "../../api/kv.js";
+import { h } from "../../dom/element.js";
+import { href } from "../../dom/route.js";
+import { fromPrintable, fromText, printable, toText } from "../../formats/bytes.js";
+import { fromHex, toHex } from "../../formats/hex.js";
+import { parseJson, parseObject } from "../../formats/json.js";
+import { differenceBlock } from "../../widgets/code.js";
+import { openDialog } from "../../widgets/dialog.js";
+import { notice } from "../../widgets/notice.js";
+
+/** @import { KeyValue } from "../../api/kv.js" */
+/** @import { Bytes } from "../../formats/bytes.js" */
+
+/** A write, and the version of the key that it replaces. */
+class Write {
+  hasConflict = false;
+
+  /** @param {KeyValue | undefined} base */
+  constructor(base) {
+    this.base = base;
+  }
+
+  /**
+   * Returns whether it was applied.
+   * @param {Bytes} key
+   * @param {Bytes} value
+   */
+  async apply(key, value) {
+    const { applied, current } = await putIfUnchanged(key, value, this.base);
+    if (!applied) [this.base, this.hasConflict] = [current, true];
+    return applied;
+  }
+
+  /** @param {string} usual */
+  action(usual) {
+    if (!this.hasConflict) return { label: usual };
+    return { label: this.base ? `Overwrite revision ${this.base.modRevision}` : "Create it again", isDangerous: true };
+  }
+
+  conflictNotice() {
+    const what = this.base ? `has written this key at revision ${this.base.modRevision}` : "has deleted this key";
+    return this.hasConflict && notice("bad", h("strong", "Not saved."), ` Someone else ${what}.`);
+  }
+}
+
+/** A value while it is being typed, as text or as hexadecimal digits. */
+class Draft {
+  /** @param {Bytes} value */
+  constructor(value) {
+    const text = editableText(value);
+    this.isHex = text === undefined;
+    this.typed = text ?? toHex(value);
+  }
+
+  /** Undefined while the digits are not whole bytes. */
+  get value() {
+    return this.isHex ? fromHex(this.typed) : fromText(this.typed);
+  }
+
+  /** The same value in the other notation, if it has one. */
+  get converted() {
+    const { value } = this;
+    return value === undefined ? undefined : this.isHex ? editableText(value) : toHex(value);
+  }
+
+  convert() {
+    const { converted } = this;
+    if (converted !== undefined) [this.typed, this.isHex] = [converted, !this.isHex];
+  }
+}
+
+/**
+ * A text field would change carriage returns, and hide other control characters.
+ * @param {Bytes} value
+ */
+function editableText(value) {
+  const text = toText(value);
+  return text === undefined || /[^\P{Cc}\t\n]/u.test(text) ? undefined : text;
+}
+
+/**
+ * @param {Bytes} key For a new key, the beginning of its name.
+ * @param {KeyValue | undefined} shown
+ */
+export function openEditor(key, shown) {
+  let name = printable(key);
+  let write = new Write(shown);
+  const draft = new Draft(shown?.value ?? "");
+  const wasJson = shown !== undefined && parseObject(shown.value) !== undefined;
+  const rename = (/** @type {{ target: HTMLInputElement }} */ { target }) =>
+    ([name, write] = [target.value, new Write(undefined)]);
+  const run = async () => {
+    const [target, { value }] = [fromPrintable(name), draft];
+    if (value === undefined || !(await write.apply(target, value))) return undefined;
+    if (!shown) location.hash = href("keys", { key: printable(target) });
+    return `Saved ${name}.`;
+  };
+  const mounted = (/** @type {HTMLElement} */ input) =>
+    /** @type {HTMLInputElement} */ (input).setSelectionRange(name.length, name.length);
+  openDialog(() => {
+    const { value } = draft;
+    const literal = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
+    return {
+      title: shown ? `Edit ${name}` : "New key",
+      body: [
+        !shown &&
+          h(
+            "label.field",
+            "Key",
+            h("input.name", { value: name, oninput: rename, required: true, mounted, ...literal }),
+          ),
+        valueField(draft, literal),
+        value === undefined && notice("warning", "Each byte needs two hexadecimal digits."),
+        wasJson &&
+          !draft.isHex &&
+          parseJson(draft.typed) === undefined &&
+          notice("warning", "The value was JSON, and this is not."),
+        write.conflictNotice(),
+        write.hasConflict
+          ? value !== undefined && [
+              h("p", "Saving now would change their value like this:"),
+              differenceBlock(write.base, { key, value }),
+            ]
+          : h("p.footnote", condition(shown)),
+      ],
+      action: { ...write.action(shown ? "Save" : "Create"), isDisabled: value === undefined, run },
+    };
+  });
+}
+
+/**
+ * @param {Draft} draft
+ * @param {object} attributes
+ */
+function valueField(draft, attributes) {
+  const oninput = (/** @type {{ target: HTMLTextAreaElement }} */ { target }) => (draft.typed = target.value);
+  const onkeydown = (/** @type {KeyboardEvent & { target: HTMLTextAreaElement }} */ event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
+  };
+  const disabled = draft.isHex && draft.converted === undefined;
+  return [
+    h(
+      "label.field",
+      h("span", "Value"),
+      h("textarea", { value: draft.typed, oninput, onkeydown, rows: 10, ...attributes }),
+    ),
+    h(
+      "label",
+      h("input", { type: "checkbox", checked: draft.isHex, disabled, onchange: () => draft.convert() }),
+      "Edit as hex",
+    ),
+  ];
+}
+
+/**
+ * @param {KeyValue} earlier
+ * @param {KeyValue | undefined} shown
+ */
+export function confirmRestore(earlier, shown) {
+  const write = new Write(shown);
+  const { key, value, modRevision } = earlier;
+  const after = { key, value };
+  const run = async () =>
+    (await write.apply(key, value)) ? `Restored the value of revision ${modRevision}.` : undefined;
+  openDialog(() => ({
+    title: `Restore revision ${modRevision} of ${printable(key)}`,
+    body: [
+      write.conflictNotice(),
+      h("p", "The earlier value is written as a new version:"),
+      differenceBlock(write.base, after),
+      h("p.footnote", condition(write.base)),
+    ],
+    action: { ...write.action("Restore"), run },
+  }));
+}
+
+/** @param {KeyValue | undefined} base */
+function condition(base) {
+  if (!base) return "It is written only if the key does not exist.";
+  return `It is written only if the key is still at revision ${base.modRevision}.${base.lease ? " The key keeps its lease." : ""}`;
+}

@@ -1,0 +1,119 @@
+// A prefix: how many keys it has, and which of its children take the space.
+
+import { h } from "../../dom/element.js";
+import { follow, perform } from "../../dom/live.js";
+import { printable } from "../../formats/bytes.js";
+import { count, number, percent, size } from "../../formats/units.js";
+import { countSource } from "../../model/tree.js";
+import { Usage, usageSource } from "../../model/usage.js";
+import { changeButton } from "../../widgets/changes.js";
+import { childHref } from "../../widgets/links.js";
+import { empty, failure, loaded } from "../../widgets/notice.js";
+import { bar, facts, table } from "../../widgets/table.js";
+import { confirmPrefixDeletion } from "./deletion.js";
+import { pathHeader } from "./path.js";
+
+/** @import { Range } from "../../api/ranges.js" */
+/** @import { Content } from "../../dom/element.js" */
+/** @import { Bytes } from "../../formats/bytes.js" */
+
+/** A prefix with more keys is measured only when the user asks for it. */
+const SMALL_KEYS = 1000;
+
+/**
+ * The measurement that the user has asked for. Each one has a new number.
+ * @type {{ prefix: Bytes | undefined, number: number }}
+ */
+let requested = { prefix: undefined, number: 0 };
+
+/**
+ * @param {Range[]} readable
+ * @param {Bytes} prefix
+ */
+export function prefixPanel(readable, prefix) {
+  const live = follow(`count ${prefix}`, countSource(readable, prefix));
+  if (requested.prefix !== prefix) requested.prefix = undefined;
+  const canDelete = prefix !== "" && Boolean(live.value?.total);
+  const remove = canDelete && changeButton("Delete prefix", () => confirmPrefixDeletion(prefix), { isDangerous: true });
+  return h(
+    "section.card.panel",
+    { key: `prefix ${prefix}`, "aria-label": "Prefix" },
+    pathHeader(prefix, remove),
+    loaded(live, ({ total }) => {
+      if (total === 0) {
+        const title = prefix ? "No key has this prefix" : "There are no keys";
+        return empty(
+          "key",
+          title,
+          "A key appears here as soon as a client writes it.",
+          `keystead put ${printable(prefix)}greeting hello`,
+        );
+      }
+      if (total > SMALL_KEYS) return largePrefix(readable, prefix, total);
+      return loaded(follow(`usage ${prefix}`, usageSource(readable, prefix)), (usage) => report(prefix, total, usage));
+    }),
+  );
+}
+
+/**
+ * @param {Range[]} readable
+ * @param {Bytes} prefix
+ * @param {number} total
+ */
+function largePrefix(readable, prefix, total) {
+  const measure = () => (requested = { prefix, number: requested.number + 1 });
+  const line = (/** @type {Content} */ text, /** @type {string} */ label, /** @type {() => void} */ onclick) =>
+    h("div.progress", h("p.muted", text), h("button", { onclick }, label));
+  if (requested.prefix === undefined) {
+    const cost = "To see which prefixes take the space, the page must read every value. You can stop it at any time.";
+    return [facts([["Keys", number(total)]]), line(cost, "Measure space", measure)];
+  }
+  const task = perform(`measure ${requested.number}`, () => new Usage(readable, prefix));
+  const { work } = task;
+  const share = work.keys / total;
+  const state = work.done
+    ? line(`Measured at revision ${number(work.pager.revision)}.`, "Measure again", measure)
+    : line(
+        [`Measured ${count(work.keys, "key")} so far (${percent(share)})`, bar(share)],
+        task.isPaused ? "Continue" : "Stop",
+        () => (task.isPaused ? task.resume() : task.pause()),
+      );
+  return report(prefix, total, work, state, task.error && failure(task.error));
+}
+
+/**
+ * @param {Bytes} prefix
+ * @param {number} total
+ * @param {Usage} usage
+ * @param {Content[]} state
+ */
+function report(prefix, total, usage, ...state) {
+  const { largest } = usage;
+  const otherKeys = usage.keys - largest.reduce((sum, { keys }) => sum + keys, 0);
+  const otherBytes = usage.bytes - largest.reduce((sum, { bytes }) => sum + bytes, 0);
+  const others = otherKeys > 0 && `The rest takes ${size(otherBytes)} in ${count(otherKeys, "key")}. `;
+  return [
+    facts([
+      ["Keys", number(total)],
+      ["Size", `${usage.done ? "" : "at least "}${size(usage.bytes)}`],
+    ]),
+    state,
+    h(
+      "div.usage",
+      table("Space by prefix", largest, ({ path }) => path, [
+        {
+          title: "Largest",
+          cell: (child) =>
+            h("a.name", { href: childHref(child) }, printable(child.path.slice(prefix.length) || child.path)),
+        },
+        {
+          title: "Share",
+          cell: ({ bytes }) => h("span.gauge", bar(bytes / usage.bytes), percent(bytes / usage.bytes)),
+        },
+        { title: "Keys", type: "number", cell: ({ keys }) => number(keys) },
+        { title: "Size", type: "number", cell: ({ bytes }) => size(bytes) },
+      ]),
+    ),
+    h("p.footnote", others, "Sizes count current keys and values. Their history takes more, until it is compacted."),
+  ];
+}

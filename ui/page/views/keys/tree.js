@@ -1,0 +1,170 @@
+// The tree of keys. Each open folder is loaded and watched by itself. The arrow keys work as in a file manager.
+
+import { h } from "../../dom/element.js";
+import { follow } from "../../dom/live.js";
+import { printable } from "../../formats/bytes.js";
+import { count, number } from "../../formats/units.js";
+import { folderSource, foldersOf } from "../../model/tree.js";
+import { icon } from "../../widgets/icon.js";
+import { childHref } from "../../widgets/links.js";
+import { loaded } from "../../widgets/notice.js";
+
+/** @import { Range } from "../../api/ranges.js" */
+/** @import { Content } from "../../dom/element.js" */
+/** @import { Bytes } from "../../formats/bytes.js" */
+/** @import { Child } from "../../model/tree.js" */
+
+/** A folder shows this many more children at a time, up to the most. */
+const CHILDREN = { step: 100, most: 2000 };
+
+/** Opening more folders closes the one that was opened first, which bounds the watches and the rows. */
+const MAX_OPEN_FOLDERS = 32;
+
+/**
+ * The open folders, with how many children each shows.
+ * @type {Map<Bytes, number>}
+ */
+const opened = new Map();
+let topChildren = CHILDREN.step;
+
+/**
+ * The selection whose folders were last opened.
+ * @type {Bytes | undefined}
+ */
+let revealed;
+
+/**
+ * @param {Range[]} readable
+ * @param {Child} selected
+ */
+export function tree(readable, selected) {
+  if (revealed !== selected.path) foldersOf(selected.path).forEach(open);
+  revealed = selected.path;
+  return h(
+    "div.tree",
+    { role: "tree", "aria-label": "Keys", tabindex: 0, onkeydown, onfocus },
+    rows(readable, "", 1, selected),
+  );
+}
+
+/** @param {Bytes} folder */
+function open(folder) {
+  const shown = opened.get(folder) ?? CHILDREN.step;
+  opened.delete(folder);
+  opened.set(folder, shown);
+  for (const oldest of [...opened.keys()].slice(0, -MAX_OPEN_FOLDERS)) opened.delete(oldest);
+}
+
+/**
+ * @param {Range[]} readable
+ * @param {Bytes} prefix
+ * @param {number} level
+ * @param {Child} selected
+ * @returns {Content}
+ */
+function rows(readable, prefix, level, selected) {
+  const wanted = () => opened.get(prefix) ?? topChildren;
+  const live = follow(`folder ${prefix}`, folderSource(readable, prefix, wanted));
+  const place = { role: "treeitem", "aria-level": level, "--level": level, tabindex: -1 };
+  const showMore = () => {
+    if (prefix) opened.set(prefix, wanted() + CHILDREN.step);
+    else topChildren += CHILDREN.step;
+    live.start();
+  };
+  return loaded(live, ({ children, rest }) => [
+    children.map((child) => [
+      row(child, prefix, place, selected),
+      child.isFolder && opened.has(child.path) && rows(readable, child.path, level + 1, selected),
+    ]),
+    rest === "loading" && h("p.loading", "Loading…"),
+    rest === "none" && children.length === 0 && h("p.footnote", "No keys"),
+    rest === "more" &&
+      (wanted() < CHILDREN.most
+        ? h("button.row.more", { ...place, key: prefix, onclick: showMore }, "Show more")
+        : h("p.footnote", "Search to find the other keys.")),
+  ]);
+}
+
+/**
+ * @param {Child} child
+ * @param {Bytes} prefix
+ * @param {object} place
+ * @param {Child} selected
+ */
+function row(child, prefix, place, selected) {
+  const { path, isFolder, keys } = child;
+  const isSelected = path === selected.path && isFolder === selected.isFolder;
+  const isOpen = opened.has(path);
+  const toggle = () => (isOpen ? opened.delete(path) : open(path));
+  const ontwist = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    event.stopPropagation();
+    toggle();
+  };
+  const name = printable(path.slice(prefix.length) || path);
+  return h(
+    "a.row",
+    {
+      ...place,
+      key: `${isFolder} ${path}`,
+      href: childHref(child),
+      title: printable(path),
+      "aria-label": name,
+      "aria-description": keys !== undefined && count(keys, "key"),
+      "aria-selected": String(isSelected),
+      "aria-expanded": isFolder && String(isOpen),
+      onclick: isFolder && isSelected && toggle,
+      mounted: (element) => isSelected && scrollTo(element),
+    },
+    h("span.twisty", { onclick: isFolder && ontwist }, isFolder && icon("chevron")),
+    icon(isFolder ? "folder" : "file"),
+    h("span.label", name),
+    keys !== undefined && h("span.amount", number(keys)),
+  );
+}
+
+/**
+ * Scrolls the tree and not the page.
+ * @param {HTMLElement} item
+ */
+function scrollTo(item) {
+  const box = item.parentElement;
+  if (box && item.offsetTop > box.scrollTop + box.clientHeight) box.scrollTop = item.offsetTop - box.clientHeight / 2;
+}
+
+/**
+ * The tree is one stop of the tab key, and hands the focus on to a row.
+ * @param {FocusEvent & { target: HTMLElement }} event
+ */
+function onfocus({ target, relatedTarget }) {
+  if (!target.matches(":focus-visible") || (relatedTarget instanceof Node && target.contains(relatedTarget))) return;
+  const items = itemsOf(target);
+  (items.find((item) => item.getAttribute("aria-selected") === "true") ?? items[0])?.focus();
+}
+
+/** @param {KeyboardEvent & { target: HTMLElement, currentTarget: HTMLElement }} event */
+function onkeydown(event) {
+  if (event.altKey || event.ctrlKey || event.metaKey) return;
+  const { target, key } = event;
+  const items = itemsOf(event.currentTarget);
+  const index = items.indexOf(target);
+  const expanded = target.getAttribute("aria-expanded");
+  const levelOf = (/** @type {HTMLElement} */ item) => Number(item.getAttribute("aria-level"));
+  if ((key === "ArrowRight" && expanded === "false") || (key === "ArrowLeft" && expanded === "true")) {
+    target.querySelector("span")?.click();
+  } else if (key === "ArrowDown" || (key === "ArrowRight" && expanded)) items[index + 1]?.focus();
+  else if (key === "ArrowUp") items[index - 1]?.focus();
+  else if (key === "ArrowLeft")
+    items
+      .slice(0, index)
+      .findLast((item) => levelOf(item) < levelOf(target))
+      ?.focus();
+  else if (key === "Home" || key === "End") items.at(key === "Home" ? 0 : -1)?.focus();
+  else return;
+  event.preventDefault();
+}
+
+/** @param {HTMLElement} box */
+function itemsOf(box) {
+  return Array.from(box.querySelectorAll("[role=treeitem]")).filter((item) => item instanceof HTMLElement);
+}

@@ -1,0 +1,96 @@
+// Locks and elections: who holds each one, and who waits.
+
+import { h } from "../dom/element.js";
+import { follow } from "../dom/live.js";
+import { bytesParameter } from "../dom/route.js";
+import { printable } from "../formats/bytes.js";
+import { CONTENDERS, locksOf } from "../model/locks.js";
+import { mirrorSource } from "../model/mirror.js";
+import { changeButton, changesAllowed } from "../widgets/changes.js";
+import { heading, searchField } from "../widgets/controls.js";
+import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
+import { firstOf, mirrored } from "../widgets/mirrored.js";
+import { badge, empty } from "../widgets/notice.js";
+import { table } from "../widgets/table.js";
+import { confirmKeyDeletion } from "./keys/deletion.js";
+
+/** @import { Access } from "../model/access.js" */
+/** @import { Contender, Lock } from "../model/locks.js" */
+
+/** @param {Access} access */
+export function locksView({ readable }) {
+  const prefix = bytesParameter("prefix");
+  const live = follow(`locks ${prefix}`, mirrorSource(readable, prefix, CONTENDERS));
+  return [
+    heading("Locks and elections", "Who holds each one, and who is next.", searchField("prefix", "Filter by prefix")),
+    mirrored(live, ({ entries }) => {
+      const locks = locksOf(entries.values());
+      if (locks.length > 0) return firstOf(locks, "lock", (shown) => shown.map(card));
+      const title = prefix ? "No lock with this prefix is held" : "No lock is held";
+      return empty(
+        "lock",
+        title,
+        "A lock or an election appears here while a client holds it.",
+        "keystead lock locks/report",
+      );
+    }),
+  ];
+}
+
+/** @param {Lock} lock */
+function card({ name, type, holders, waiters }) {
+  const holds = type === "Election" ? "Leader" : "Holder";
+  const queue = [
+    ...holders.map((holder) => ({ ...holder, place: 0 })),
+    ...waiters.map((waiter, index) => ({ ...waiter, place: index + 1 })),
+  ];
+  const title = printable(name);
+  return h(
+    "section.card.queue",
+    { key: name, "aria-label": title },
+    h(
+      "header",
+      h("h2.name", title),
+      badge("neutral", type),
+      h("p.muted", waiters.length > 0 && `${waiters.length} waiting`),
+    ),
+    firstOf(queue, "client", (shown) =>
+      table(`Queue of ${title}`, shown, ({ entry }) => entry.key, [
+        {
+          title: "Place",
+          cell: ({ place }) => (place ? h("span.muted", `Waiting, no. ${place}`) : badge("good", holds)),
+        },
+        { title: "Client", cell: client },
+        { title: "Asked", cell: ({ process }) => relativeTime(process?.sinceSecs) },
+        { title: "Fencing token", type: "number", cell: ({ entry }) => keyLink(entry.key, `${entry.createRevision}`) },
+        { title: "Lease", type: "number", cell: ({ entry }) => leaseLink(entry.lease) },
+        changesAllowed() && {
+          title: "Action",
+          type: "action",
+          cell: (contender) => removeButton(contender, contender.place),
+        },
+      ]),
+    ),
+  );
+}
+
+/** @param {Contender} contender */
+function client({ process, proposal, sharing }) {
+  const who = process
+    ? processName(process)
+    : proposal
+      ? h("strong.name", proposal)
+      : h("span.muted", "Unnamed client");
+  return [who, (sharing === "read" || sharing === "write") && [" ", badge("neutral", `${sharing}s`)]];
+}
+
+/**
+ * @param {Contender} contender
+ * @param {number} place 0 for a holder.
+ */
+function removeButton({ entry }, place) {
+  const effect = place
+    ? "The client loses its place in the queue."
+    : "The next client gets its turn at once. The holder may go on working until it notices.";
+  return changeButton(place ? "Remove" : "Release", () => confirmKeyDeletion(entry, effect), { isDangerous: true });
+}

@@ -1,0 +1,111 @@
+// The frame around the views: navigation, the switch for changes, and the banner about the connection.
+
+import { failedAs } from "../api/gateway.js";
+import { session } from "../api/session.js";
+import { h } from "../dom/element.js";
+import { follow } from "../dom/live.js";
+import { href, route } from "../dom/route.js";
+import { accessSource } from "../model/access.js";
+import { statusSource } from "../model/status.js";
+import { changesSwitch } from "../widgets/changes.js";
+import { copy } from "../widgets/clipboard.js";
+import { dialog } from "../widgets/dialog.js";
+import { icon } from "../widgets/icon.js";
+import { announcements, empty, loaded, notice } from "../widgets/notice.js";
+import { themeButton } from "../widgets/theme.js";
+import { loginView, logOut } from "./login.js";
+import { VIEWS } from "./navigation.js";
+
+/** @import { Context } from "../api/wire.d.ts" */
+/** @import { Live } from "../dom/live.js" */
+/** @import { Access } from "../model/access.js" */
+/** @import { Status } from "../model/status.js" */
+
+export function page() {
+  if (session.challenge) return loginView();
+  const access = follow("access", accessSource);
+  const status = follow("status", statusSource);
+  const { view: id, query } = route();
+  const view = VIEWS.find((candidate) => candidate.id === id);
+  const title = [query["key"] ?? query["prefix"], view?.title, "Keystead"].filter(Boolean).join(" · ");
+  if (document.title !== title) document.title = title;
+  const content = loaded(access, (value) =>
+    view ? view.draw(value) : empty("search", "There is no such view", "Choose one from the navigation."),
+  );
+  const isLost = failedAs(status.error, "unavailable");
+  return [
+    h("button.skip", { onclick: () => document.querySelector("main")?.focus() }, "Skip to the content"),
+    h(
+      "header.sidebar",
+      h("a.brand", { href: href("cluster") }, h("img", { src: "icon.svg", alt: "" }), "Keystead"),
+      navigation(id),
+      settings(access.value, status),
+    ),
+    h("div.content", banner(status, id), h("main", { key: id, tabindex: -1, class: isLost && "stale" }, content)),
+    dialog(),
+    announcements(),
+  ];
+}
+
+/** @param {string} current */
+function navigation(current) {
+  const links = VIEWS.map(({ id, title, iconName }) =>
+    h("a", { href: href(id), "aria-current": id === current && "page" }, icon(iconName), title),
+  );
+  return h("nav.views", { "aria-label": "Views" }, links);
+}
+
+/**
+ * @param {Access | undefined} access
+ * @param {Live<Status>} status
+ */
+function settings(access, status) {
+  const [tone, state] = failedAs(status.error, "unavailable")
+    ? ["bad", "Offline"]
+    : (status.value ?? status.error)
+      ? ["good", "Live"]
+      : ["neutral", "Connecting"];
+  return h(
+    "div.settings",
+    access && changesSwitch(access.context),
+    access?.user !== undefined &&
+      h(
+        "p.account",
+        icon("user"),
+        h("span.name", access.user),
+        session.login && h("button.quiet", { onclick: logOut }, "Log out"),
+      ),
+    h("div.tools", h(`p.connection.${tone}`, h("span", state)), access && linkButton(access.context), themeButton()),
+  );
+}
+
+/** @param {Context} context */
+function linkButton(context) {
+  // The path of `keystead ui` is its secret.
+  const onclick = () =>
+    context.server === "command"
+      ? copy(location.hash || href("cluster"), "Copied the end of the link, without its secret.")
+      : copy(location.href, "Copied the link.");
+  return h("button.quiet.square", { onclick, "aria-label": "Copy link", title: "Copy link" }, icon("link"));
+}
+
+/**
+ * @param {Live<Status>} status
+ * @param {string} view
+ */
+function banner({ value, error }, view) {
+  const more = [" ", h("a", { href: href("cluster") }, "See the cluster.")];
+  let message;
+  if (error && failedAs(error, "unavailable")) {
+    message = notice(
+      "bad",
+      h("strong", "Connection lost"),
+      `: ${error.message}. What you see may be out of date. Reconnecting…`,
+    );
+  } else if (value && view !== "cluster") {
+    if (value.leader === 0n)
+      message = notice("bad", "This member knows no leader, so its data may be out of date.", more);
+    else if (value.alarms[0]) message = notice("bad", `The alarm ${value.alarms[0].type} is raised.`, more);
+  }
+  return message && h("div.banner", message);
+}

@@ -1,0 +1,75 @@
+// Services: their endpoints, which of them are healthy, and why the others are not.
+
+import { h } from "../dom/element.js";
+import { follow } from "../dom/live.js";
+import { bytesParameter } from "../dom/route.js";
+import { printable } from "../formats/bytes.js";
+import { mirrorSource } from "../model/mirror.js";
+import { registrations, servicesOf } from "../model/services.js";
+import { heading, searchField } from "../widgets/controls.js";
+import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
+import { firstOf, mirrored } from "../widgets/mirrored.js";
+import { badge, empty } from "../widgets/notice.js";
+import { blank, table } from "../widgets/table.js";
+
+/** @import { Access } from "../model/access.js" */
+/** @import { Registration, Service } from "../model/services.js" */
+
+/** @param {Access} access */
+export function servicesView({ readable }) {
+  const prefix = bytesParameter("prefix");
+  const live = follow(`services ${prefix}`, mirrorSource(readable, prefix, registrations(prefix !== "")));
+  return [
+    heading(
+      "Services",
+      "Which instances are up, and why the others are not.",
+      searchField("prefix", "Filter by prefix"),
+    ),
+    mirrored(live, ({ entries, covers }) => {
+      const services = servicesOf(entries.values());
+      const title = prefix ? "No service has this prefix" : "No service is registered";
+      return [
+        services.length > 0
+          ? firstOf(services, "service", (shown) => shown.map(card))
+          : empty(
+              "service",
+              title,
+              "An instance appears here while it is registered.",
+              "keystead register services/api 10.0.0.1:8080",
+            ),
+        covers === "leased" &&
+          h("p.footnote", "In a store of this size, endpoints without a lease are found only with a narrow prefix."),
+      ];
+    }),
+  ];
+}
+
+/** @param {Service} service */
+function card({ name, endpoints, healthy }) {
+  const title = printable(name);
+  const tone = healthy === endpoints.length ? "good" : healthy > 0 ? "warning" : "bad";
+  return h(
+    "section.card.endpoints",
+    { key: name, "aria-label": title },
+    h("header", h("h2.name", title), badge(tone, `${healthy} of ${endpoints.length} healthy`)),
+    firstOf(endpoints, "endpoint", (shown) =>
+      table(`Endpoints of ${title}`, shown, ({ address }) => address, [
+        { title: "Address", cell: address },
+        { title: "Health", cell: health },
+        { title: "Process", cell: ({ process }) => (process ? processName(process) : blank()) },
+        { title: "Since", cell: ({ failure, process }) => relativeTime((failure ?? process)?.sinceSecs) },
+        { title: "Lease", type: "number", cell: ({ lease }) => leaseLink(lease) },
+      ]),
+    ),
+  );
+}
+
+/** @param {Registration} endpoint */
+function address({ key, address, metadata }) {
+  return [keyLink(key, address), " ", h("span.muted.below", metadata.join(", "))];
+}
+
+/** @param {Registration} endpoint */
+function health({ failure }) {
+  return failure ? [badge("bad", "Failing"), " ", h("span.below", failure.reason)] : badge("good", "Healthy");
+}

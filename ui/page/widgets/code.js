@@ -1,0 +1,112 @@
+// Shows a value with colours and line numbers, or the difference between two values.
+
+import { h } from "../dom/element.js";
+import { diff } from "../formats/diff.js";
+import { Value } from "../formats/value.js";
+
+/** @import { Content, Markup } from "../dom/element.js" */
+/** @import { Bytes } from "../formats/bytes.js" */
+/** @import { Format } from "../formats/value.js" */
+/** @typedef {{ key: Bytes, value: Bytes }} Entry */
+
+/** More would make the page slow. A history has many differences, so each of them gets less. */
+const SHOWN = { valueLines: 3000, diffLines: 200, characters: 200_000 };
+
+const QUOTED = /"[^"\\]*(?:\\.[^"\\]*)*"/.source;
+const TOKEN = new RegExp(
+  [
+    `(?<field>${QUOTED}(?=:)|^[ -]*[\\w./][\\w./ -]{0,200}(?=:(?: |$)))`,
+    `(?<string>${QUOTED})`,
+    "(?<literal>(?<= )(?:-?\\d[\\d.eE+-]*|true|false|null)(?=,?$))",
+    "(?<comment>(?<=^| )#.*)",
+  ].join("|"),
+  "g",
+);
+
+/** Longer lines get no colours. */
+const MAX_COLOURED_CHARACTERS = 2000;
+
+/**
+ * The last drawing of each entry. Drawing the same description again costs nothing.
+ * @type {WeakMap<Entry, { inputs: unknown, markup: Markup }>}
+ */
+const drawnValues = new WeakMap();
+/** @type {typeof drawnValues} */
+const drawnDifferences = new WeakMap();
+
+/**
+ * @param {Entry} entry
+ * @param {Format} format
+ */
+export function valueBlock(entry, format) {
+  return cached(drawnValues, entry, format, () => {
+    const text = Value.of(entry).as(format);
+    const lines = text.slice(0, SHOWN.characters).split("\n");
+    const isCut = text.length > SHOWN.characters || lines.length > SHOWN.valueLines;
+    const shown = lines.slice(0, SHOWN.valueLines).map((line) => h("span.line", coloured(line, format), "\n"));
+    return h(
+      "div",
+      h(
+        `pre.code.${format === "hex" ? "hex" : "numbered"}`,
+        { role: "region", "aria-label": "Value", tabindex: 0 },
+        shown,
+      ),
+      isCut && h("p.footnote", "This is the beginning of the value. Download it to see the rest."),
+    );
+  });
+}
+
+/**
+ * @param {Entry | undefined} before
+ * @param {Entry} after
+ */
+export function differenceBlock(before, after) {
+  return cached(drawnDifferences, after, before, () => {
+    if (before?.value === after.value) return h("p.footnote", "The value is the same.");
+    const [old, fresh] = [before && Value.of(before), Value.of(after)];
+    // If only the layout of a document has changed, its formatted texts are equal.
+    const format = old?.as(fresh.bestFormat) === fresh.as(fresh.bestFormat) ? "text" : fresh.bestFormat;
+    const lines = diff(old?.as(format) ?? "", fresh.as(format));
+    if (lines.length === 0) return h("p.footnote", "The value is empty.");
+    const shown = lines.slice(0, SHOWN.diffLines).map(({ change, text }) => {
+      const tag = { same: "span", skipped: "span", added: "ins", removed: "del" }[change];
+      const cut = text.length > MAX_COLOURED_CHARACTERS ? `${text.slice(0, MAX_COLOURED_CHARACTERS)}…` : text;
+      return h(`${tag}.line.${change}`, coloured(cut, format), "\n");
+    });
+    return h(
+      "div",
+      h("pre.code.difference", { role: "group", "aria-label": "Difference" }, shown),
+      lines.length > SHOWN.diffLines && h("p.footnote", "More lines differ."),
+    );
+  });
+}
+
+/**
+ * @param {typeof drawnValues} cache
+ * @param {Entry} entry
+ * @param {unknown} inputs
+ * @param {() => Markup} draw
+ */
+function cached(cache, entry, inputs, draw) {
+  const known = cache.get(entry);
+  const markup = known && known.inputs === inputs ? known.markup : draw();
+  cache.set(entry, { inputs, markup });
+  return markup;
+}
+
+/**
+ * @param {string} line
+ * @param {Format} format
+ * @returns {Content}
+ */
+function coloured(line, format) {
+  if (format === "text" || format === "hex" || line.length > MAX_COLOURED_CHARACTERS) return line;
+  const parts = [];
+  let position = 0;
+  for (const { 0: token, index, groups = {} } of line.matchAll(TOKEN)) {
+    const type = Object.keys(groups).find((name) => groups[name] !== undefined);
+    parts.push(line.slice(position, index), h(`span.${type}`, token));
+    position = index + token.length;
+  }
+  return [parts, line.slice(position)];
+}

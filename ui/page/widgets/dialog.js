@@ -1,0 +1,102 @@
+// The one modal dialog. Its state lives outside the document, so a draft survives a login in between.
+
+import { failedAs } from "../api/gateway.js";
+import { h } from "../dom/element.js";
+import { refresh } from "../dom/live.js";
+import { redraw } from "../dom/redraw.js";
+import { announce, notice } from "./notice.js";
+
+/** @import { Content } from "../dom/element.js" */
+/**
+ * @typedef {object} Form
+ * @property {string} title
+ * @property {Content} body
+ * @property {Action} [action] Without one, the dialog can only be closed.
+ */
+/**
+ * @typedef {object} Action
+ * @property {string} label
+ * @property {boolean} [isDangerous]
+ * @property {boolean} [isDisabled]
+ * @property {() => Promise<string | undefined>} run Returns a confirmation, or undefined to keep the dialog open.
+ */
+/** @typedef {{ draw: () => Form, isBusy: boolean, error?: string | undefined, element?: HTMLDialogElement }} Dialog */
+
+/** @type {Dialog | undefined} */
+let current;
+
+/** @param {() => Form} draw */
+export function openDialog(draw) {
+  current = { draw, isBusy: false };
+  redraw();
+}
+
+export function closeDialog() {
+  // Closing the element, unlike removing it, gives the focus back to the button that opened it.
+  current?.element?.close();
+  current = undefined;
+}
+
+export function dialog() {
+  const open = current;
+  if (!open) return undefined;
+  const { title, body, action } = open.draw();
+  const mounted = (/** @type {HTMLElement} */ element) => {
+    open.element = /** @type {HTMLDialogElement} */ (element);
+    open.element.showModal();
+  };
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    if (action && !action.isDisabled && !open.isBusy) void submit(open, action);
+  };
+  const onclose = () => {
+    if (current === open) current = undefined;
+  };
+  const confirm =
+    action &&
+    h(
+      `button.${action.isDangerous ? "danger" : "primary"}`,
+      { disabled: action.isDisabled, "aria-busy": String(open.isBusy) },
+      action.label,
+    );
+  return h(
+    "dialog",
+    { mounted, onclose, "aria-labelledby": "dialog-title" },
+    h(
+      "form",
+      { onsubmit },
+      h("h2", { id: "dialog-title" }, title),
+      body,
+      open.error && notice("bad", open.error),
+      h("div.actions", h("button", { type: "button", onclick: closeDialog }, action ? "Cancel" : "Close"), confirm),
+    ),
+  );
+}
+
+/**
+ * @param {Dialog} open
+ * @param {Action} action
+ */
+async function submit(open, action) {
+  [open.isBusy, open.error] = [true, undefined];
+  try {
+    const confirmation = await action.run();
+    if (confirmation !== undefined) {
+      if (current === open) closeDialog();
+      announce(confirmation);
+    }
+    refresh();
+  } catch (error) {
+    open.error = explain(/** @type {Error} */ (error));
+    if (current !== open) announce(open.error);
+  }
+  open.isBusy = false;
+  redraw();
+}
+
+/** @param {Error} error */
+function explain(error) {
+  if (failedAs(error, "login")) return "Nothing was changed, because the login had expired. Try again.";
+  if (!failedAs(error, "unavailable")) return `Nothing was changed: ${error.message}.`;
+  return `The change may or may not have been made: ${error.message}. Trying again is safe, because it compares the revision.`;
+}
