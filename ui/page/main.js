@@ -10,6 +10,7 @@
 import { render } from "./dom/element.js";
 import { dropUnused, refresh } from "./dom/live.js";
 import { redraw, startDrawing } from "./dom/redraw.js";
+import { route } from "./dom/route.js";
 import { page } from "./views/page.js";
 import { handleShortcut } from "./views/shortcuts.js";
 import { closeDialog } from "./widgets/dialog.js";
@@ -26,11 +27,21 @@ startDrawing(() => {
   dropUnused();
 });
 
-addEventListener("hashchange", () => {
+addEventListener("hashchange", ({ oldURL }) => {
   closeDialog();
+  if (subject(new URL(oldURL).hash) !== subject(location.hash)) scrollTo(0, 0);
   redraw();
 });
 addEventListener("keydown", handleShortcut);
 addEventListener("online", refresh);
 document.addEventListener("visibilitychange", refresh);
 setInterval(() => document.hidden || redraw(), CLOCK_MS);
+
+/**
+ * What an address shows, without details such as the format.
+ * @param {string} hash
+ */
+function subject(hash) {
+  const { view, query } = route(hash);
+  return [view, query["key"], query["page"]].join();
+}

@@ -14,12 +14,13 @@ import { redraw } from "./redraw.js";
  * @template T
  * @typedef {object} Source
  * @property {(feed: Feed<T>) => Promise<T>} load
- * @property {(value: T, feed: Feed<T>) => Promise<unknown>} outdated Settles when the value must be loaded again.
+ * @property {number | ((value: T, feed: Feed<T>) => Promise<unknown>)} outdated After how many milliseconds the value
+ *   must be loaded again, or a function that waits for that moment.
  */
 /** @typedef {{ done: boolean, step: (signal: AbortSignal) => Promise<void> }} Steps Long work, in short calls. */
 
-/** Between two loads, a source rests ten times as long as the last one took, within these bounds. */
-const REST = { factor: 10, minMs: 250, maxMs: 15_000 };
+/** However soon data changes, the next load waits five times as long as the last one took, within these bounds. */
+const REST = { factor: 5, minMs: 250, maxMs: 15_000 };
 
 /** The pause after a failure. Where watches do not work, it is also how often the data is read. */
 const RETRY_MS = 2000;
@@ -74,15 +75,26 @@ export class Live {
       try {
         const value = await this.source.load(feed);
         show(value);
-        const restMs = Math.min(Math.max(REST.factor * (performance.now() - started), REST.minMs), REST.maxMs);
-        const outdated = this.source.outdated(value, feed).catch(() => sleep(RETRY_MS, signal));
-        await Promise.all([outdated, sleep(restMs, signal)]);
+        await this.#wait(value, feed, performance.now() - started);
       } catch (error) {
         show(this.value, /** @type {Error} */ (error));
         await sleep(RETRY_MS, signal);
       }
       round.abort();
     }
+  }
+
+  /**
+   * @param {T} value
+   * @param {Feed<T>} feed
+   * @param {number} loadMs
+   */
+  async #wait(value, feed, loadMs) {
+    const { outdated } = this.source;
+    if (typeof outdated === "number") return sleep(Math.max(outdated, loadMs), feed.signal);
+    const rest = sleep(Math.min(Math.max(REST.factor * loadMs, REST.minMs), REST.maxMs), feed.signal);
+    await outdated(value, feed).catch(() => sleep(RETRY_MS, feed.signal));
+    return rest;
   }
 }
 

@@ -5,9 +5,9 @@ import { redraw } from "./redraw.js";
 
 /** @typedef {Record<string, string | undefined>} Query Parameters that are empty or undefined are left out. */
 
-/** The current address. */
-export function route() {
-  const [, view = "", search = ""] = /^#\/([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
+/** Splits an address, by default the current one. */
+export function route(hash = location.hash) {
+  const [, view = "", search = ""] = /^#\/([^?]*)\??(.*)$/s.exec(hash) ?? [];
   /** @type {Query} */
   const query = Object.fromEntries(new URLSearchParams(search));
   return { view: view || "cluster", query };

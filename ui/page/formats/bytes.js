@@ -21,6 +21,7 @@ export function toArray(bytes) {
  * @returns {Bytes}
  */
 export function fromText(text) {
+  if (!/\P{ASCII}/u.test(text)) return text;
   return Array.from(encoder.encode(text), (byte) => String.fromCharCode(byte)).join("");
 }
 

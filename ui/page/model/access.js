@@ -5,7 +5,6 @@ import { call, callEach, ignore, readContext } from "../api/gateway.js";
 import { checkReadable } from "../api/kv.js";
 import { ALL_KEYS, decodeRange, merged } from "../api/ranges.js";
 import { session } from "../api/session.js";
-import { refresh, sleep } from "../dom/live.js";
 
 /** @import { Range } from "../api/ranges.js" */
 /** @import { Context } from "../api/wire.d.ts" */
@@ -31,11 +30,9 @@ export const accessSource = {
     ]);
     const user = session.login?.user ?? context.lent?.user;
     const readable = readsAll || user === undefined ? [ALL_KEYS] : await readableBy(user, signal);
-    // The views load again once they have been drawn with the new ranges.
-    if (previous && JSON.stringify(previous.readable) !== JSON.stringify(readable)) setTimeout(refresh, 100);
     return { context, user, readable, isLimited: !readsAll };
   },
-  outdated: (_, { signal }) => sleep(POLL_MS, signal),
+  outdated: POLL_MS,
 };
 
 /**

@@ -3,7 +3,6 @@
 import { authorization, call, fetchText, post } from "../api/gateway.js";
 import { ascending } from "../api/ranges.js";
 import { session } from "../api/session.js";
-import { sleep } from "../dom/live.js";
 import { Metrics } from "../formats/prometheus.js";
 import { hexId } from "../formats/units.js";
 import { recordRates } from "./rates.js";
@@ -52,7 +51,7 @@ export function clusterSource(context) {
       const judged = members.map((member) => judge(context, member, status, metrics));
       return assemble(status, judged, metrics);
     },
-    outdated: (_, { signal }) => sleep(STATUS_POLL_MS, signal),
+    outdated: STATUS_POLL_MS,
   };
 }
 

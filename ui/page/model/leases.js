@@ -2,7 +2,6 @@
 
 import { call, callEach, ignore } from "../api/gateway.js";
 import { ascending } from "../api/ranges.js";
-import { sleep } from "../dom/live.js";
 
 /** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
@@ -52,7 +51,7 @@ export function leasePageSource(page) {
       const leases = await callEach(wanted, (id) => readLease(id, signal));
       return { leases: leases.filter((lease) => lease !== undefined), total: ids.length, page: shown };
     },
-    outdated: (_, { signal }) => sleep(POLL_MS, signal),
+    outdated: POLL_MS,
   };
 }
 
@@ -63,6 +62,6 @@ export function leasePageSource(page) {
 export function leaseSource(id) {
   return {
     load: async ({ signal }) => ({ lease: await readLease(id, signal) }),
-    outdated: (_, { signal }) => sleep(POLL_MS, signal),
+    outdated: POLL_MS,
   };
 }

@@ -4,9 +4,12 @@
 import { countKeys } from "../api/kv.js";
 import { Pager } from "../api/pager.js";
 import { prefixRange, within } from "../api/ranges.js";
+import { watch } from "../api/watch.js";
 import { fromPrintable, printable } from "../formats/bytes.js";
 
+/** @import { KeyValue } from "../api/kv.js" */
 /** @import { Range } from "../api/ranges.js" */
+/** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
 
 /** A search pauses after each such number of matches, and ends at the most. */
@@ -17,9 +20,11 @@ export class Search {
   #direct;
   #scan;
   #pattern;
+  #inValues;
   /** @type {Set<Bytes>} */
   #found = new Set();
   #wanted = MATCHES.step;
+  #hasEnough = false;
   examined = 0;
   /** @type {number | undefined} */
   total;
@@ -39,6 +44,7 @@ export class Search {
     );
     this.#scan = new Pager(this.#ranges, inValues ? "values" : "keys");
     this.#pattern = patternFor(bytes);
+    this.#inValues = inValues;
   }
 
   get matches() {
@@ -51,29 +57,55 @@ export class Search {
   }
 
   get done() {
-    return this.#scan.done || this.#found.size > this.#wanted;
+    return this.#scan.done || this.#hasEnough;
   }
 
   get canFindMore() {
-    return this.#found.size > this.#wanted && this.#wanted < MATCHES.most;
+    return this.#wanted < MATCHES.most;
   }
 
   findMore() {
     this.#wanted += MATCHES.step;
+    this.#hasEnough = this.#found.size > this.#wanted;
   }
 
   /** @param {AbortSignal} signal */
   async step(signal) {
-    if (!this.#direct.done) {
-      for (const { key } of await this.#direct.next(signal, MATCHES.step + 1)) this.#found.add(key);
-      return;
-    }
-    this.total ??= (await countKeys(this.#ranges, signal)).total;
-    const entries = await this.#scan.next(signal);
-    this.examined += entries.length;
-    for (const { key, value } of entries) {
-      if (this.#pattern.test(key) || this.#pattern.test(value)) this.#found.add(key);
-    }
+    const isScanning = this.#direct.done;
+    const entries = await (isScanning ? this.#scan.next(signal) : this.#direct.next(signal, MATCHES.step + 1));
+    if (isScanning) this.examined += entries.length;
+    for (const entry of entries) this.#examine(entry);
+    this.#hasEnough = this.#found.size > this.#wanted;
+  }
+
+  /**
+   * Keeps the matches current while the search runs and after it. It misses the changes during a failure of its watch.
+   * @returns {Source<bigint>}
+   */
+  changes() {
+    return {
+      load: async ({ signal }) => {
+        const { total, revision } = await countKeys(this.#ranges, signal);
+        this.total = total;
+        return revision;
+      },
+      outdated: (revision, { signal, publish }) =>
+        watch(this.#ranges, revision, signal, (changes) => {
+          if (changes.filter((change) => this.#examine(change)).length > 0) publish(revision);
+          return false;
+        }),
+    };
+  }
+
+  /**
+   * Returns whether the key is or was a match.
+   * @param {KeyValue} entry
+   */
+  #examine({ key, value, version }) {
+    const isMatch = version > 0n && (this.#pattern.test(key) || (this.#inValues && this.#pattern.test(value)));
+    if (!isMatch) return this.#found.delete(key);
+    if (this.#found.size <= MATCHES.most) this.#found.add(key);
+    return true;
   }
 
   /**

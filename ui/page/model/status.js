@@ -2,7 +2,7 @@
 
 import { call, failedAs } from "../api/gateway.js";
 import { closeWatches } from "../api/watch.js";
-import { refresh, sleep } from "../dom/live.js";
+import { refresh } from "../dom/live.js";
 
 /** @import { StatusResponse } from "../api/wire.d.ts" */
 /** @import { Source } from "../dom/live.js" */
@@ -29,7 +29,7 @@ export const statusSource = {
       throw error;
     }
   },
-  outdated: (_, { signal }) => sleep(STATUS_POLL_MS, signal),
+  outdated: STATUS_POLL_MS,
 };
 
 function recover() {

@@ -16,6 +16,9 @@ import { watch } from "../api/watch.js";
 /** The keys of a page: few while each page ends inside the subfolder in which it began, and otherwise many. */
 const PAGE_KEYS = { few: 8, many: 256 };
 
+/** A key may have any number of slashes. Only this many lead to it as folders. */
+const MAX_LEVELS = 24;
+
 /**
  * The child of a folder that is or contains `key`. A leading slash belongs to the first name, as in `/registry/`.
  * @param {Bytes} prefix
@@ -33,7 +36,11 @@ export function childOf(prefix, key) {
  */
 export function foldersOf(path) {
   const folders = [];
-  for (let child = childOf("", path); child.isFolder; child = childOf(child.path, path)) folders.push(child.path);
+  let child = childOf("", path);
+  while (child.isFolder && folders.length < MAX_LEVELS) {
+    folders.push(child.path);
+    child = childOf(child.path, path);
+  }
   return folders;
 }
 

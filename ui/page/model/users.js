@@ -1,7 +1,6 @@
 // Reads users and roles. Root sees all of them, and another user sees only their own.
 
 import { call, callEach, ignore } from "../api/gateway.js";
-import { sleep } from "../dom/live.js";
 import { readRole, readRolesOf } from "./access.js";
 
 /** @import { Source } from "../dom/live.js" */
@@ -43,6 +42,6 @@ export function accountsSource(self) {
       const isCut = Math.max(userNames.length, roleNames.length) > MAX_ACCOUNTS;
       return { users, roles, isEnabled, isCut, revision: all && (revision ?? "0") };
     },
-    outdated: (_, { signal }) => sleep(POLL_MS, signal),
+    outdated: POLL_MS,
   };
 }

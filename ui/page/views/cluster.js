@@ -2,12 +2,11 @@
 
 import { countKeys } from "../api/kv.js";
 import { h } from "../dom/element.js";
-import { follow, sleep } from "../dom/live.js";
+import { follow } from "../dom/live.js";
 import { href } from "../dom/route.js";
 import { count, hexId, latency, number, percent, rate, size } from "../formats/units.js";
 import { clusterSource, isKeystead } from "../model/cluster.js";
 import { recentRates } from "../model/rates.js";
-import { STATUS_POLL_MS } from "../model/status.js";
 import { FAR_BEHIND_ENTRIES, findings, nameOf, NEARLY_FULL } from "../model/verdict.js";
 import { chart } from "../widgets/chart.js";
 import { heading } from "../widgets/controls.js";
@@ -20,12 +19,15 @@ import { bar, blank, table } from "../widgets/table.js";
 /** @import { Cluster, Member } from "../model/cluster.js" */
 /** @import { Finding } from "../model/verdict.js" */
 
+/** etcd visits all keys to count them, so this is polled less often than the rest. */
+const KEY_COUNT_POLL_MS = 5000;
+
 /** @param {Access} access */
 export function clusterView({ context, readable, isLimited }) {
   const live = follow("cluster", clusterSource(context));
   const keys = follow("key count", {
     load: ({ signal }) => countKeys(readable, signal),
-    outdated: (_, { signal }) => sleep(STATUS_POLL_MS, signal),
+    outdated: KEY_COUNT_POLL_MS,
   });
   /** @type {Finding} */
   const unknown = { tone: "neutral", sentence: "The state of the cluster is unknown. This is how it last was." };

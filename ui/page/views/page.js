@@ -3,7 +3,7 @@
 import { failedAs } from "../api/gateway.js";
 import { session } from "../api/session.js";
 import { h } from "../dom/element.js";
-import { follow } from "../dom/live.js";
+import { follow, refresh } from "../dom/live.js";
 import { href, route } from "../dom/route.js";
 import { accessSource } from "../model/access.js";
 import { statusSource } from "../model/status.js";
@@ -21,10 +21,14 @@ import { VIEWS } from "./navigation.js";
 /** @import { Access } from "../model/access.js" */
 /** @import { Status } from "../model/status.js" */
 
+/** The readable ranges with which the views were last drawn. */
+let drawnRanges = "";
+
 export function page() {
   if (session.challenge) return loginView();
   const access = follow("access", accessSource);
   const status = follow("status", statusSource);
+  if (access.value) followPermissions(access.value);
   const { view: id, query } = route();
   const view = VIEWS.find((candidate) => candidate.id === id);
   const title = [query["key"] ?? query["prefix"], view?.title, "Keystead"].filter(Boolean).join(" · ");
@@ -45,6 +49,16 @@ export function page() {
     dialog(),
     announcements(),
   ];
+}
+
+/**
+ * Loads all data again after this drawing, if the user may now read other keys.
+ * @param {Access} access
+ */
+function followPermissions({ readable }) {
+  const ranges = JSON.stringify(readable);
+  if (drawnRanges && drawnRanges !== ranges) queueMicrotask(refresh);
+  drawnRanges = ranges;
 }
 
 /** @param {string} current */

@@ -41,7 +41,7 @@ const drawnDifferences = new WeakMap();
 export function valueBlock(entry, format) {
   return cached(drawnValues, entry, format, () => {
     const text = Value.of(entry).as(format);
-    const lines = text.slice(0, SHOWN.characters).split("\n");
+    const lines = text.slice(0, SHOWN.characters).replace(/\n$/, "").split("\n");
     const isCut = text.length > SHOWN.characters || lines.length > SHOWN.valueLines;
     const shown = lines.slice(0, SHOWN.valueLines).map((line) => h("span.line", coloured(line, format), "\n"));
     return h(

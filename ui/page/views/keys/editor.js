@@ -171,6 +171,9 @@ export function confirmRestore(earlier, shown) {
       write.conflictNotice(),
       h("p", "The earlier value is written as a new version:"),
       differenceBlock(write.base, after),
+      !write.base &&
+        earlier.lease !== 0n &&
+        notice("warning", "The key had a lease. It comes back without one, and stays."),
       h("p.footnote", condition(write.base)),
     ],
     action: { ...write.action("Restore"), run },

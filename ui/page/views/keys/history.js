@@ -4,11 +4,11 @@ import { h } from "../../dom/element.js";
 import { follow } from "../../dom/live.js";
 import { hrefWith, route } from "../../dom/route.js";
 import { number, size } from "../../formats/units.js";
+import { Value } from "../../formats/value.js";
 import { fullHistorySource, historySource } from "../../model/history.js";
 import { changeButton } from "../../widgets/changes.js";
 import { differenceBlock, valueBlock } from "../../widgets/code.js";
 import { badge, loaded } from "../../widgets/notice.js";
-import { Value } from "../../formats/value.js";
 import { confirmRestore } from "./editor.js";
 
 /** @import { KeyValue } from "../../api/kv.js" */
@@ -85,7 +85,12 @@ function item(entry, before, current) {
 function ending(end, hasVersions) {
   if (end === "compacted") return h("p.footnote", "Older history has been compacted.");
   if (end === "limit")
-    return h("p.footnote", "The page holds no more history. `keystead get --rev` reads older versions.");
+    return h(
+      "p.footnote",
+      "The page holds no more history. ",
+      h("code", "keystead get --rev"),
+      " reads older versions.",
+    );
   if (end !== "created")
     return h("p.footnote", hasVersions ? "This is the whole history." : "This key has never existed.");
   const cost = "To find versions from before a deletion, the server must read through its whole history.";

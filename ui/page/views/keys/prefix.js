@@ -46,7 +46,7 @@ export function prefixPanel(readable, prefix) {
           "key",
           title,
           "A key appears here as soon as a client writes it.",
-          `keystead put ${printable(prefix)}greeting hello`,
+          prefix ? undefined : "keystead put greeting hello",
         );
       }
       if (total > SMALL_KEYS) return largePrefix(readable, prefix, total);

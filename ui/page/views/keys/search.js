@@ -1,7 +1,7 @@
 // The results of a search, as they arrive.
 
 import { h } from "../../dom/element.js";
-import { perform } from "../../dom/live.js";
+import { follow, perform } from "../../dom/live.js";
 import { bytesParameter, href, hrefWith, replaceQuery, route } from "../../dom/route.js";
 import { printable } from "../../formats/bytes.js";
 import { count, number } from "../../formats/units.js";
@@ -23,6 +23,7 @@ export function searchResults(readable, text, selected) {
   const { prefix, values } = route().query;
   const id = JSON.stringify(["search", text, prefix, values]);
   const task = perform(id, () => new Search(readable, bytesParameter("prefix"), text, Boolean(values)));
+  follow(`changes of ${id}`, task.work.changes());
   const onchange = () => replaceQuery({ values: values ? "" : "1" });
   const rows = task.work.matches.map((key) => {
     const [before, match, after] = task.work.split(key);
@@ -70,7 +71,7 @@ function progress(task) {
   const onclick = () => (task.isPaused ? task.resume() : task.pause());
   return h(
     "div.progress",
-    h("p.muted", `${found} in ${number(work.examined)} keys so far`, bar(work.examined / (work.total || 1))),
+    h("p.muted", `${found} in ${number(work.examined)} keys so far`, bar(work.total ? work.examined / work.total : 0)),
     h("button", { onclick }, task.isPaused ? "Continue" : "Stop"),
   );
 }

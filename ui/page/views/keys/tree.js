@@ -146,6 +146,8 @@ function onfocus({ target, relatedTarget }) {
 function onkeydown(event) {
   if (event.altKey || event.ctrlKey || event.metaKey) return;
   const { target, key } = event;
+  // From here the browser moves on to what is before the tree.
+  if (key === "Tab" && event.shiftKey) event.currentTarget.focus();
   const items = itemsOf(event.currentTarget);
   const index = items.indexOf(target);
   const expanded = target.getAttribute("aria-expanded");
