@@ -1,8 +1,10 @@
 // Reads leases. The API has no watch for them, so they are polled, one page at a time.
 
 import { call, callEach, ignore } from "../api/gateway.js";
+import { Pager } from "../api/pager.js";
 import { ascending } from "../api/ranges.js";
 
+/** @import { Range } from "../api/ranges.js" */
 /** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
 /**
@@ -14,6 +16,9 @@ import { ascending } from "../api/ranges.js";
  */
 
 export const LEASES_PER_PAGE = 25;
+
+/** How many keys are asked for their leases, if the user may not list them. */
+export const MAX_EXAMINED_KEYS = 4000;
 
 const POLL_MS = 3000;
 
@@ -39,20 +44,41 @@ export async function readLease(id, signal) {
 }
 
 /**
+ * @param {Range[]} readable
  * @param {number} page Counts from 0. The last page stands in for those beyond it.
- * @returns {Source<{ leases: Lease[], total: number, page: number }>}
+ * @returns {Source<{ leases: Lease[], total: number, page: number, isAll: boolean }>}
  */
-export function leasePageSource(page) {
+export function leasePageSource(readable, page) {
   return {
     async load({ signal }) {
-      const ids = await listLeases(signal);
+      const all = await listLeases(signal).catch(ignore("denied"));
+      const ids = all ?? (await leasesOfKeys(readable, signal));
       const shown = Math.max(0, Math.min(page, Math.ceil(ids.length / LEASES_PER_PAGE) - 1));
       const wanted = ids.slice(shown * LEASES_PER_PAGE, (shown + 1) * LEASES_PER_PAGE);
       const leases = await callEach(wanted, (id) => readLease(id, signal));
-      return { leases: leases.filter((lease) => lease !== undefined), total: ids.length, page: shown };
+      return {
+        leases: leases.filter((lease) => lease !== undefined),
+        total: ids.length,
+        page: shown,
+        isAll: all !== undefined,
+      };
     },
     outdated: POLL_MS,
   };
+}
+
+/**
+ * The server lists leases only for a user who may read the keys of all of them.
+ * @param {Range[]} readable
+ * @param {AbortSignal} signal
+ */
+async function leasesOfKeys(readable, signal) {
+  const pager = new Pager(readable, "keys");
+  const leases = [];
+  while (!pager.done && leases.length < MAX_EXAMINED_KEYS) {
+    leases.push(...(await pager.next(signal, MAX_EXAMINED_KEYS - leases.length)).map(({ lease }) => lease));
+  }
+  return [...new Set(leases)].filter((lease) => lease !== 0n).sort(ascending);
 }
 
 /**

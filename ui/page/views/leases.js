@@ -4,29 +4,35 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { href, hrefWith, route } from "../dom/route.js";
 import { count, duration, hexId, number } from "../formats/units.js";
-import { leasePageSource, LEASES_PER_PAGE, leaseSource } from "../model/leases.js";
+import { leasePageSource, LEASES_PER_PAGE, leaseSource, MAX_EXAMINED_KEYS } from "../model/leases.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink } from "../widgets/links.js";
-import { empty, loaded } from "../widgets/notice.js";
+import { empty, loaded, notice } from "../widgets/notice.js";
 import { bar, table } from "../widgets/table.js";
 
+/** @import { Range } from "../api/ranges.js" */
+/** @import { Access } from "../model/access.js" */
 /** @import { Lease } from "../model/leases.js" */
 
 /** The most keys that are shown for a lease. */
 const SHOWN_KEYS = { inList: 3, alone: 1000 };
 
-export function leasesView() {
+/** @param {Access} access */
+export function leasesView({ readable }) {
   const { id, page } = route().query;
   return [
     heading("Leases", "A key with a lease ends when its client stops renewing it.", searchField("id", "Find by id")),
-    id ? oneLease(id.trim()) : allLeases(Math.max(1, Math.trunc(Number(page)) || 1) - 1),
+    id ? oneLease(id.trim()) : allLeases(readable, Math.max(1, Math.trunc(Number(page)) || 1) - 1),
   ];
 }
 
-/** @param {number} wanted */
-function allLeases(wanted) {
-  return loaded(follow(`leases ${wanted}`, leasePageSource(wanted)), ({ leases, total, page }) => {
-    if (total === 0) {
+/**
+ * @param {Range[]} readable
+ * @param {number} wanted
+ */
+function allLeases(readable, wanted) {
+  return loaded(follow(`leases ${wanted}`, leasePageSource(readable, wanted)), ({ leases, total, page, isAll }) => {
+    if (total === 0 && isAll) {
       return empty(
         "lease",
         "There are no leases",
@@ -39,7 +45,12 @@ function allLeases(wanted) {
       to >= 0 && to < pages && h("a.button", { href: hrefWith({ page: `${to + 1}` }) }, text);
     const position = `${count(total, "lease")}${pages > 1 ? `, page ${number(page + 1)} of ${number(pages)}` : ""}`;
     return [
-      leaseTable(leases, SHOWN_KEYS.inList),
+      !isAll &&
+        notice(
+          "neutral",
+          `This user sees only the leases of the first ${number(MAX_EXAMINED_KEYS)} keys that they may read.`,
+        ),
+      total > 0 && leaseTable(leases, SHOWN_KEYS.inList),
       h(
         "nav.actions",
         { "aria-label": "Pages" },

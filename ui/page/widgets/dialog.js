@@ -56,7 +56,7 @@ export function dialog() {
     action &&
     h(
       `button.${action.isDangerous ? "danger" : "primary"}`,
-      { disabled: action.isDisabled, "aria-busy": String(open.isBusy) },
+      { disabled: action.isDisabled, "aria-busy": String(open.isBusy), onclick: ignoreRepeat },
       action.label,
     );
   return h(
@@ -64,13 +64,22 @@ export function dialog() {
     { mounted, onclose, "aria-labelledby": "dialog-title" },
     h(
       "form",
-      { onsubmit },
+      { onsubmit, onkeydown: ignoreRepeat },
       h("h2", { id: "dialog-title" }, title),
       body,
       open.error && notice("bad", open.error),
       h("div.actions", h("button", { type: "button", onclick: closeDialog }, action ? "Cancel" : "Close"), confirm),
     ),
   );
+}
+
+/**
+ * After a conflict, the button overwrites what the user has not seen yet. So a double click or a held key counts once.
+ * @param {MouseEvent | KeyboardEvent} event
+ */
+function ignoreRepeat(event) {
+  const isHeld = event instanceof KeyboardEvent && event.repeat && event.key === "Enter";
+  if (event.detail > 1 || (isHeld && !(event.target instanceof HTMLTextAreaElement))) event.preventDefault();
 }
 
 /**

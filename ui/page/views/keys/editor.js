@@ -138,7 +138,7 @@ export function openEditor(key, shown) {
 function valueField(draft, attributes) {
   const oninput = (/** @type {{ target: HTMLTextAreaElement }} */ { target }) => (draft.typed = target.value);
   const onkeydown = (/** @type {KeyboardEvent & { target: HTMLTextAreaElement }} */ event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
+    if (event.key === "Enter" && !event.repeat && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
   };
   const disabled = draft.isHex && draft.converted === undefined;
   return [
