@@ -19,7 +19,7 @@ pub struct Ui {
     /// The port on 127.0.0.1 at which to serve the page [default: a free one]
     #[arg(long)]
     port: Option<u16>,
-    /// Let the page change and delete keys, revoke leases and disarm alarms
+    /// Let the page write and delete keys
     #[arg(long)]
     allow_changes: bool,
 }

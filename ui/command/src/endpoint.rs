@@ -1,4 +1,4 @@
-//! One address of the cluster: its gRPC client, and its answers to `/metrics`, `/health` and `/version`.
+//! One address of the cluster: its gRPC client, and its metrics.
 
 use std::error::Error;
 use std::time::Duration;
@@ -10,19 +10,17 @@ use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 use keystead_client::relay::{HttpDialler, Relay};
-use keystead_client::{CallOptions, Client, Code, ConnectOptions};
+use keystead_client::{Client, Code, ConnectOptions};
 use keystead_proto::etcdserverpb::StatusResponse;
 use prost::Message as _;
 use tokio::time::timeout;
 
 use crate::refusal::Refusal;
 
-/// The paths that the page reads over HTTP.
-pub(crate) const REPORTS: [&str; 3] = ["/metrics", "/health", "/version"];
-/// The largest report. etcd's metrics with all histograms have less than 1 MiB.
-const MAX_REPORT_BYTES: usize = 16 << 20;
-/// The time limit of a report. etcd's `/health` takes seven seconds to find that there is no quorum.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(15);
+/// The largest answer to `/metrics`. etcd's has less than 1 MiB with all histograms.
+const MAX_METRICS_BYTES: usize = 16 << 20;
+/// The time limit for it. The page gives up sooner.
+const METRICS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An address with the user's credentials.
 pub(crate) struct Endpoint {
@@ -39,10 +37,6 @@ impl Endpoint {
         let options = ConnectOptions {
             endpoints: vec![address.to_owned()],
             sync_interval: None,
-            call: CallOptions {
-                requires_leader: false,
-                ..options.call
-            },
             ..options.clone()
         };
         Ok(Endpoint {
@@ -61,25 +55,25 @@ impl Endpoint {
         Ok(status.header.unwrap_or_default().member_id)
     }
 
-    /// Fetches one of the [`REPORTS`]. Only its status and its body pass, as text, and no redirect is followed.
-    pub(crate) async fn report(&self, path: &str) -> Result<Response<Bytes>, Refusal> {
-        let fetched = timeout(REPORT_TIMEOUT, self.get(path)).await;
+    /// Fetches `/metrics`. Only the status and the body pass, as text, and no redirect is followed.
+    pub(crate) async fn metrics(&self) -> Result<Response<Bytes>, Refusal> {
+        let fetched = timeout(METRICS_TIMEOUT, self.get_metrics()).await;
         fetched
             .unwrap_or_else(|elapsed| Err(elapsed.into()))
             .map_err(|error| {
-                let message = format!("cannot read {path} of {}: {error}", self.http.host());
+                let message = format!("cannot read the metrics of {}: {error}", self.http.host());
                 Refusal::new(Code::Unavailable, message)
             })
     }
 
-    async fn get(&self, path: &str) -> Result<Response<Bytes>, Box<dyn Error + Send + Sync>> {
+    async fn get_metrics(&self) -> Result<Response<Bytes>, Box<dyn Error + Send + Sync>> {
         let (mut requests, connection) = handshake(TokioIo::new(self.http.dial().await?)).await?;
-        let request = Request::get(path).header(HOST, self.http.host());
+        let request = Request::get("/metrics").header(HOST, self.http.host());
         let request = request.body(Empty::<Bytes>::new())?;
         // The connection ends when `requests` is dropped.
         let exchange = async move {
             let (head, body) = requests.send_request(request).await?.into_parts();
-            let body = Limited::new(body, MAX_REPORT_BYTES).collect().await?;
+            let body = Limited::new(body, MAX_METRICS_BYTES).collect().await?;
             let answer = Response::builder()
                 .status(head.status)
                 .header(CONTENT_TYPE, "text/plain; charset=utf-8");

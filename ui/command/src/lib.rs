@@ -74,7 +74,9 @@ impl Ui {
     /// # Errors
     /// Every kind of [`StartError`].
     pub async fn start(options: Options) -> Result<Ui, StartError> {
-        let connect = options.connect;
+        let mut connect = options.connect;
+        // The page must also show a cluster that has no leader.
+        connect.call.requires_leader = false;
         let client = Client::connect(connect.clone()).await?;
         if connect.credentials.is_some()
             && let Err(error) = client.members_of_one().await

@@ -5,13 +5,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use http::{HeaderValue, Response};
+use http::HeaderValue;
 use keystead_client::locks::Mutex;
 use keystead_client::relay::Relay;
-use keystead_client::{CallOptions, Client, Code, ConnectOptions};
+use keystead_client::{Client, Code, ConnectOptions};
 use keystead_proto::etcdserverpb::{Member, MemberListResponse};
 use prost::Message as _;
 use tokio::time::timeout;
@@ -24,7 +23,7 @@ const HEAD_START: Duration = Duration::from_secs(1);
 
 /// The members that were found so far.
 pub(crate) struct Members {
-    /// For the member list, which needs no leader.
+    /// For the member list.
     client: Client,
     options: ConnectOptions,
     given: Vec<Arc<Endpoint>>,
@@ -38,26 +37,11 @@ impl Members {
         let given = given.map(|address| Endpoint::new(address, &options).map(Arc::new));
         let given = given.collect::<Result<_, _>>()?;
         Ok(Members {
-            client: client.with_options(CallOptions {
-                requires_leader: false,
-                ..options.call
-            }),
+            client,
             options,
             given,
             found: Mutex::new(HashMap::new()),
         })
-    }
-
-    /// Fetches a report from the first of the user's endpoints that answers.
-    pub(crate) async fn report_of_any(&self, path: &str) -> Result<Response<Bytes>, Refusal> {
-        let mut report = Err(Refusal::new(Code::Unavailable, "there is no endpoint"));
-        for endpoint in &self.given {
-            report = endpoint.report(path).await;
-            if report.is_ok() {
-                break;
-            }
-        }
-        report
     }
 
     /// Returns the address at which a member answers. The caller must [`Members::forget`] it when it stops answering.

@@ -15,7 +15,6 @@ use tokio::time::timeout;
 
 use crate::admission::Secret;
 use crate::calls::{self, Call};
-use crate::endpoint::REPORTS;
 use crate::members::Members;
 use crate::refusal::Refusal;
 
@@ -86,7 +85,6 @@ impl Routes {
             return answer;
         }
         match head.method {
-            Method::GET if REPORTS.contains(&path) => self.members.report_of_any(path).await,
             Method::POST => self.call(&self.client, path, head, body).await,
             _ => Err(Refusal::not_served()),
         }
@@ -101,7 +99,7 @@ impl Routes {
     ) -> Result<Response<Bytes>, Refusal> {
         let member = self.members.find(id, token(head));
         match head.method {
-            Method::GET if REPORTS.contains(&path) => member.await?.report(path).await,
+            Method::GET if path == "/metrics" => member.await?.metrics().await,
             Method::POST if path == calls::STATUS => {
                 self.call(&member.await?.client, path, head, body).await
             }
@@ -117,9 +115,7 @@ impl Routes {
         body: Incoming,
     ) -> Result<Response<Bytes>, Refusal> {
         let call = Call::new(path, &read_body(body).await?, self.allows_changes)?;
-        let has_leader = head.headers.get("grpc-metadata-hasleader");
-        let requires_leader = has_leader.is_some_and(|value| value == "true");
-        let json = call.make(client, token(head), requires_leader).await?;
+        let json = call.make(client, token(head)).await?;
         Ok(typed("application/json", json))
     }
 }

@@ -8,7 +8,7 @@ use http::HeaderValue;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use keystead_client::relay::Relay;
-use keystead_client::{Client, Code};
+use keystead_client::{CallOptions, Client, Code};
 use keystead_gateway::{describe, read, status, write};
 use keystead_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use prost::Message as _;
@@ -48,7 +48,12 @@ async fn relay(
 ) -> Result<(), Refusal> {
     let method = describe("/etcdserverpb.Watch/Watch").expect("etcd's API has this method");
     client.ready().await?;
-    let mut stream = Relay::new(client, token).watch().await?;
+    // A member that is cut off would keep the stream open without events.
+    let client = client.with_options(CallOptions {
+        requires_leader: true,
+        ..client.call_options()
+    });
+    let mut stream = Relay::new(&client, token).watch().await?;
     let mut unanswered = 0;
     while unanswered <= MAX_UNANSWERED {
         tokio::select! {
