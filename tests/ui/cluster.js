@@ -8,6 +8,7 @@ import { ETCD, KEYSTEAD, Program, eventually, findProgram, freePort, skip } from
 
 /** @import { TestContext } from "node:test" */
 /** @typedef {"Keystead" | "etcd"} Kind */
+/** @typedef {{ size?: number, flags?: string[], tls?: "server" | "mutual" }} Options */
 /** @typedef {{ name: string, url: string, peerUrl: string, program?: Program }} Member */
 
 /** @type {Kind[]} */
@@ -36,7 +37,7 @@ export class Cluster {
    * that `keystead ui` cannot rely on it.
    * @param {TestContext} t
    * @param {Kind} kind
-   * @param {{ size?: number, flags?: string[], tls?: "server" | "mutual" }} [options]
+   * @param {Options} [options]
    */
   static async start(t, kind, { size = 1, flags = [], tls } = {}) {
     if (kind === "etcd" && !existsSync(ETCD)) return skip(t, "etcd is missing: tests/oracle/build builds it");
@@ -101,6 +102,11 @@ export class Cluster {
   /** Runs a command that must succeed, and returns its output. @param {string[]} args */
   run(...args) {
     return this.command(...args).output();
+  }
+
+  /** Writes a key, and tries again while the members elect a leader. @param {string} key @param {string} value */
+  async put(key, value) {
+    await eventually(() => this.run("put", key, value));
   }
 
   /** Returns a key's value; empty if there is no such key. @param {string} key */

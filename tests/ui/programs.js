@@ -77,9 +77,9 @@ export async function eventually(check) {
   }
 }
 
-/** Returns the path of the first of these programs in `PATH`. @param {string[]} names */
+/** Returns the path of the first of these programs in `PATH` or /usr/sbin. @param {string[]} names */
 export function findProgram(...names) {
-  const folders = (process.env.PATH ?? "").split(delimiter);
+  const folders = [...(process.env.PATH ?? "").split(delimiter), "/usr/sbin"];
   return names.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
 }
 

@@ -1,0 +1,144 @@
+// Runs scenarios in Chromium. A scenario fails if the page logs an error, breaks its policy or opens a browser dialog.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { chromium } from "playwright-core";
+
+import { Cluster } from "./cluster.js";
+import { PATIENCE_MS, findProgram, skip } from "./programs.js";
+
+/** @import { Browser, BrowserContext, Locator, Page } from "playwright-core" */
+/** @import { Kind, Options } from "./cluster.js" */
+/** @typedef {{ name: string, kind: Kind, byCommand: boolean }} Way How the browser gets to a cluster. */
+
+/** @type {Way} */
+export const MEMBER = { name: "a member", kind: "Keystead", byCommand: false };
+/** @type {Way} */
+export const COMMAND = { name: "keystead ui on Keystead", kind: "Keystead", byCommand: true };
+/** @type {Way} */
+export const COMMAND_ON_ETCD = { name: "keystead ui on etcd", kind: "etcd", byCommand: true };
+const WAYS = [MEMBER, COMMAND_ON_ETCD, ...(process.env.KEYSTEAD_TEST_LONG ? [COMMAND] : [])];
+
+const CHROMIUM = process.env.CHROMIUM ?? findProgram("chromium", "chromium-browser", "google-chrome");
+/** What the browser itself logs for a request that failed. */
+const FAILED_REQUEST = /^Failed to load resource|^WebSocket connection to/;
+/** An overloaded machine may cause these in any scenario. */
+const SLOW_SERVER = /status of 50[34]/;
+
+/** @type {Promise<Browser> | undefined} */
+let browser;
+after(async () => (await browser)?.close());
+
+/**
+ * Declares a test for each way. With `failsRequests`, the scenario makes some of the page's requests fail.
+ * @param {string} name
+ * @param {Options & { ways?: Way[], failsRequests?: boolean }} options
+ * @param {(visit: Visit) => Promise<void>} body
+ */
+export function scenario(name, { ways = WAYS, failsRequests = false, ...options }, body) {
+  for (const way of ways) {
+    test(`${name}: ${way.name}`, async (t) => {
+      if (!CHROMIUM) return skip(t, "Chromium is missing");
+      const cluster = await Cluster.start(t, way.kind, options);
+      if (!cluster) return;
+      browser ??= chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
+      const context = await (await browser).newContext({ ignoreHTTPSErrors: true, reducedMotion: "reduce" });
+      context.setDefaultTimeout(PATIENCE_MS);
+      const problems = await recordProblems(context);
+      try {
+        await body(new Visit(cluster, way, context));
+        const isExpected = (/** @type {string} */ it) => (failsRequests ? FAILED_REQUEST : SLOW_SERVER).test(it);
+        assert.deepEqual(
+          problems.filter((problem) => !isExpected(problem)),
+          [],
+        );
+      } catch (error) {
+        for (const page of context.pages()) t.diagnostic(await page.locator("body").innerText());
+        t.diagnostic(problems.join("\n"));
+        throw error;
+      } finally {
+        await context.close();
+      }
+    });
+  }
+}
+
+/** @param {BrowserContext} context */
+async function recordProblems(context) {
+  /** @type {string[]} */
+  const problems = [];
+  context.on("console", (message) => {
+    if (["error", "warning"].includes(message.type())) problems.push(`${message.text()} at ${message.location().url}`);
+  });
+  context.on("weberror", (error) => problems.push(`${error.error().stack}`));
+  context.on("dialog", (dialog) => {
+    problems.push(`a dialog: ${dialog.message()}`);
+    void dialog.dismiss();
+  });
+  await context.addInitScript(() =>
+    addEventListener("securitypolicyviolation", (it) => console.error(`${it.violatedDirective}: ${it.blockedURI}`)),
+  );
+  return problems;
+}
+
+/** A cluster and a browser for it. */
+export class Visit {
+  /** @type {Promise<string> | undefined} */
+  #link;
+
+  /** @param {Cluster} cluster @param {Way} way @param {BrowserContext} context */
+  constructor(cluster, way, context) {
+    this.cluster = cluster;
+    this.way = way;
+    this.context = context;
+  }
+
+  /** Opens a tab at a view. Its server allows changes, and lends no password. @param {string} view */
+  async open(view) {
+    const { cluster, way } = this;
+    this.#link ??= way.byCommand
+      ? cluster.ui("--allow-changes", "--user=")
+      : Promise.resolve(`${cluster.members[0].url}/ui/`);
+    return this.openAt(`${await this.#link}#/${view}`);
+  }
+
+  /** @param {string} address */
+  async openAt(address) {
+    const page = await this.context.newPage();
+    await page.goto(address);
+    return page;
+  }
+}
+
+/** Waits until an element is visible and contains a text. @param {Locator} element @param {string | RegExp} text */
+export function shows(element, text) {
+  return element.filter({ hasText: text }).first().waitFor();
+}
+
+/** @param {Page} page @param {string} name */
+export function press(page, name) {
+  return page.getByRole("button", { name, exact: true }).click();
+}
+
+/** @param {Page} page @param {string} name */
+export function region(page, name) {
+  return page.getByRole("region", { name, exact: true });
+}
+
+/** Goes to a view by its link. @param {Page} page @param {string} name */
+export async function goTo(page, name) {
+  await page.getByRole("navigation", { name: "Views" }).getByRole("link", { name }).click();
+  await page.getByRole("heading", { name, level: 1 }).waitFor();
+}
+
+/** @param {Page} page */
+export function allowChanges(page) {
+  return page.getByRole("switch", { name: "Allow changes" }).check();
+}
+
+/** @param {Page} page @param {string} user */
+export async function logIn(page, user, password = "secret") {
+  await page.getByLabel("User", { exact: true }).fill(user);
+  await page.getByLabel("Password").fill(password);
+  await press(page, "Log in");
+}

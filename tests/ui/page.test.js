@@ -1,0 +1,266 @@
+// The page as people use it. All scenarios are in one file, so that they share one browser.
+
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { COMMAND, COMMAND_ON_ETCD, MEMBER, allowChanges, goTo, logIn, press } from "./browser.js";
+import { region, scenario, shows } from "./browser.js";
+import { Program, eventually, findProgram, freePort, skip } from "./programs.js";
+import { send } from "./requests.js";
+
+/** @import { Page } from "playwright-core" */
+
+/** Leases that outlast any test. */
+const TTL = "--ttl=3600";
+const MARKUP = `<script>alert(1)</script><img src=x onerror=alert(2)>`;
+
+/** @param {Page} page */
+const health = (page) => page.getByRole("status", { name: "Health" });
+/** @param {Page} page @param {string} name */
+const memberRow = (page, name) => page.getByRole("row", { name: new RegExp(`^(Member )?${name} `) });
+
+scenario("every view works, empty and full, and shows markup as text", {}, async (visit) => {
+  const { cluster } = visit;
+  const views = {
+    Keys: ["There are no keys", MARKUP.split("/")[0]],
+    Locks: ["No lock is held", MARKUP],
+    Services: ["No service is registered", MARKUP],
+    Jobs: ["No job has run", MARKUP],
+    Leases: ["There are no leases", MARKUP],
+    Users: ["There are no users", MARKUP],
+  };
+  const page = await visit.open("");
+  await shows(health(page), "All is well");
+  for (const [view, [empty]] of Object.entries(views)) {
+    await goTo(page, view);
+    await shows(page.getByRole("main"), empty);
+  }
+
+  await cluster.put(MARKUP, "first");
+  await cluster.put(MARKUP, MARKUP);
+  await cluster.command("lock", TTL, MARKUP).firstLine();
+  await cluster.put("services/api/10.0.0.1:80", JSON.stringify({ Op: 0, Addr: "10.0.0.1:80", Metadata: MARKUP }));
+  await cluster.run("once", "--every=1h", MARKUP, "--", "echo", MARKUP);
+  await cluster.run("role", "add", MARKUP);
+  for (const [view, [, full]] of Object.entries(views)) {
+    await goTo(page, view);
+    await shows(page.getByRole("main"), full);
+  }
+
+  await goTo(page, "Keys");
+  await page.getByRole("searchbox").fill("onerror");
+  await page.getByRole("link", { name: MARKUP, exact: true }).click();
+  await shows(region(page, "Key").locator("pre, .code"), MARKUP);
+  await page.getByRole("link", { name: "History" }).click();
+  await shows(page.getByRole("list", { name: "History" }), MARKUP);
+  assert.equal(await page.getByRole("main").locator("script, img").count(), 0);
+  await page.reload();
+  await shows(page.getByRole("list", { name: "History" }), "first");
+});
+
+scenario("a lock changes hands", {}, async (visit) => {
+  const { cluster } = visit;
+  const page = await visit.open("locks");
+  const row = (/** @type {Program} */ { child }) => page.getByRole("row").filter({ hasText: `pid ${child.pid}` });
+  const first = cluster.command("lock", TTL, "locks/report");
+  await shows(row(first), "Holder");
+  const second = cluster.command("lock", TTL, "locks/report");
+  await shows(row(second), "Waiting");
+
+  await first.stop("SIGINT");
+  const [key] = JSON.parse(await cluster.run("get", await second.firstLine(), "--write-out=json")).kvs;
+  await shows(row(second), "Holder");
+  await row(second).getByText(`${key.create_revision}`, { exact: true }).waitFor();
+  assert.equal(await row(first).count(), 0);
+});
+
+scenario("members die, and the page heals without a reload", { size: 3, failsRequests: true }, async (visit) => {
+  const { cluster } = visit;
+  const last = cluster.members[2];
+  const page = await visit.open("cluster");
+  await shows(health(page), "all 3 members are up");
+  await shows(memberRow(page, last.name), /\d+\.\d+\.\d+.*\d entr/);
+
+  await cluster.kill(last);
+  await shows(health(page), `${last.name} is down`);
+
+  await cluster.put("color", "red");
+  await page.evaluate(() => (location.hash = "#/keys?key=color"));
+  await shows(region(page, "Key"), "red");
+  await Promise.all(cluster.members.map((member) => cluster.kill(member)));
+  await shows(page.getByRole("alert"), "Connection lost");
+
+  cluster.members.forEach((member) => cluster.launch(member));
+  await cluster.put("color", "green");
+  await shows(region(page, "Key"), "green");
+  await goTo(page, "Cluster");
+  await shows(health(page), "all 3 members are up");
+  await page.getByRole("alert").waitFor({ state: "hidden" });
+});
+
+scenario("two people edit one key", {}, async (visit) => {
+  const { cluster } = visit;
+  await cluster.put("color", "red");
+  /** @param {string} value */
+  async function draft(value) {
+    const page = await visit.open("keys?key=color");
+    await shows(region(page, "Key"), "red");
+    assert.equal(await page.getByRole("button", { name: "Edit" }).count(), 0, "changes are off at first");
+    await allowChanges(page);
+    await press(page, "Edit");
+    await page.getByRole("textbox", { name: "Value" }).fill(value);
+    return page;
+  }
+  const [quick, slow] = [await draft("green"), await draft("blue")];
+  await press(quick, "Save");
+  await shows(region(slow, "Key"), "green");
+
+  await press(slow, "Save");
+  await shows(slow.getByRole("dialog").getByRole("alert"), "Not saved");
+  assert.equal(await cluster.value("color"), "green");
+  await slow.getByRole("button", { name: /^Overwrite/ }).click();
+  await shows(region(quick, "Key"), "blue");
+
+  await quick.getByRole("link", { name: "History" }).click();
+  await press(quick, "Restore revision 2");
+  await press(quick, "Restore");
+  await eventually(async () => assert.equal(await cluster.value("color"), "red"));
+});
+
+scenario("a deletion says how many keys it takes, and takes no more", {}, async (visit) => {
+  const { cluster } = visit;
+  const keys = async () => (await cluster.run("get", "", "--prefix", "--keys-only")).split(/\n+/).filter(Boolean);
+  for (const key of ["old/a", "old/b/c", "older"]) await cluster.put(key, "value");
+  const page = await visit.open("keys?prefix=old/");
+  await allowChanges(page);
+  await press(page, "Delete prefix");
+  await shows(page.getByRole("dialog"), "This deletes 2 keys");
+
+  await cluster.put("old/d", "value");
+  await press(page, "Delete 2 keys");
+  await shows(page.getByRole("dialog").getByRole("alert"), "Nothing was deleted");
+  assert.equal((await keys()).length, 4);
+  await press(page, "Delete 3 keys");
+  await page.getByRole("dialog").waitFor({ state: "hidden" });
+  assert.deepEqual(await keys(), ["older"]);
+});
+
+scenario("a restricted user logs in, and the login expires", { tls: "server", failsRequests: true }, async (visit) => {
+  const { cluster } = visit;
+  await cluster.put("open/color", "red");
+  await cluster.put("closed/code", "1234");
+  await cluster.enableAuthentication();
+  const page = await visit.open("keys?key=open/color");
+  await logIn(page, "reader", "wrong");
+  await shows(page.getByRole("alert"), "wrong");
+  await logIn(page, "reader");
+  await shows(region(page, "Key"), "red");
+  await shows(page.getByRole("tree"), "open/");
+  assert.doesNotMatch(await page.getByRole("main").innerText(), /closed/);
+
+  await allowChanges(page);
+  await press(page, "Delete");
+  await press(page, "Delete 1 key");
+  await shows(page.getByRole("dialog"), "permission denied");
+  await press(page, "Cancel");
+
+  await cluster.expireReaderTokens();
+  await shows(page.getByRole("main"), "Your login has expired");
+  await logIn(page, "reader");
+  await shows(region(page, "Key"), "red");
+  await cluster.put("open/color", "green");
+  await shows(region(page, "Key"), "green");
+  await goTo(page, "Cluster");
+  await shows(health(page), "All is well");
+});
+
+scenario(
+  "with users, a member's page still reaches the other members",
+  { ways: [MEMBER], size: 2, failsRequests: true },
+  async (visit) => {
+    await visit.cluster.enableAuthentication();
+    const page = await visit.open("cluster");
+    await logIn(page, "root");
+    await shows(memberRow(page, "m2"), /\d entr/);
+  },
+);
+
+scenario(
+  "a store like kubeadm's can be read but not changed",
+  { ways: [COMMAND_ON_ETCD], tls: "mutual" },
+  async (visit) => {
+    await visit.cluster.put("/registry/pods/default/web", "{}");
+    const page = await visit.openAt(await visit.cluster.ui());
+    await shows(health(page), "All is well");
+    await shows(page.getByRole("main"), "etcd cluster");
+    assert.ok(await page.getByRole("switch", { name: "Allow changes" }).isDisabled());
+    await goTo(page, "Keys");
+    await shows(page.getByRole("tree"), "/");
+  },
+);
+
+scenario("a lent password needs no login, and is renewed", { ways: [COMMAND], failsRequests: true }, async (visit) => {
+  const { cluster } = visit;
+  await cluster.enableAuthentication();
+  await cluster.put("open/color", "red");
+  const page = await visit.openAt(`${await cluster.ui("--user=reader:secret")}#/keys?key=open/color`);
+  await shows(region(page, "Key"), "red");
+  await cluster.expireReaderTokens();
+  await cluster.put("open/color", "green");
+  await shows(region(page, "Key"), "green");
+});
+
+scenario("a key can be found and edited with the keyboard alone", { ways: [MEMBER] }, async (visit) => {
+  const { cluster } = visit;
+  await cluster.put("config/color", "red");
+  const page = await visit.open("");
+  const { keyboard } = page;
+  /** @param {import("playwright-core").Locator} element */
+  async function tabTo(element) {
+    await element.waitFor();
+    for (let presses = 0; !(await element.evaluate((it) => it === document.activeElement)); presses++) {
+      assert.ok(presses < 50, `the tab key does not reach ${element}`);
+      await keyboard.press("Tab");
+    }
+  }
+  await tabTo(page.getByRole("switch", { name: "Allow changes" }));
+  await keyboard.press("Space");
+  await keyboard.press("2");
+  await tabTo(page.getByRole("treeitem", { name: "config/" }));
+  await keyboard.press("ArrowRight");
+  await page.getByRole("treeitem", { name: "color" }).waitFor();
+  await keyboard.press("ArrowDown");
+  await keyboard.press("Enter");
+  const edit = page.getByRole("button", { name: "Edit" });
+  await tabTo(edit);
+  await keyboard.press("Enter");
+  await tabTo(page.getByRole("textbox", { name: "Value" }));
+  await keyboard.press("Control+A");
+  await keyboard.type("green");
+  await keyboard.press("Control+Enter");
+  await shows(region(page, "Key"), "green");
+  assert.equal(await cluster.value("config/color"), "green");
+  await edit.and(page.locator(":focus")).waitFor();
+});
+
+scenario("the page works behind the proxy that the manual shows", { ways: [MEMBER] }, async (visit) => {
+  const { cluster } = visit;
+  const haproxy = findProgram("haproxy");
+  if (!haproxy) return skip(cluster.t, "haproxy is missing");
+  const manual = readFileSync(join(import.meta.dirname, "../../docs/ui.md"), "utf8");
+  const [shown] = /^frontend[^`]*/m.exec(manual) ?? assert.fail("the manual has no configuration");
+  const [proxy, member] = [`127.0.0.1:${await freePort()}`, new URL(cluster.members[0].url).host];
+  const file = join(cluster.folder, "haproxy.cfg");
+  writeFileSync(file, shown.replace(":8080", proxy).replace("127.0.0.1:2379", member));
+  new Program(cluster.t, haproxy, ["-db", "-n", "100", "-f", file]);
+  await eventually(() => send(`http://${proxy}`, "/store/health"));
+
+  const page = await visit.openAt(`http://${proxy}/store/ui`);
+  await shows(health(page), "All is well");
+  const watching = page.waitForEvent("websocket").then((socket) => socket.waitForEvent("framereceived"));
+  await goTo(page, "Keys");
+  await watching;
+  await cluster.put("color", "red");
+  await shows(page.getByRole("tree"), "color");
+});
