@@ -166,7 +166,8 @@ function refusal(status, body) {
   if (message.includes("has been compacted")) return new CallError("compacted", message);
   if (message.includes("larger than max")) return new CallError("too large", message);
   if (status === 403) return new CallError("denied", message);
-  return new CallError(status >= 502 || status === 408 ? "unavailable" : "refused", message);
+  // After a cancellation (499), a timeout or an error of the server, a write may have been applied.
+  return new CallError(status >= 499 || status === 408 ? "unavailable" : "refused", message);
 }
 
 /**

@@ -19,8 +19,11 @@ import { redraw } from "./redraw.js";
  */
 /** @typedef {{ done: boolean, step: (signal: AbortSignal) => Promise<void> }} Steps Long work, in short calls. */
 
-/** However soon data changes, the next load waits five times as long as the last one took, within these bounds. */
-const REST = { factor: 5, minMs: 250, maxMs: 15_000 };
+/**
+ * However soon data changes, the next load waits five times as long as the last one took, within bounds. The upper
+ * one is added to that time, so that a long scan does not follow the last one at once.
+ */
+const REST = { factor: 5, minMs: 250, maxMs: 10_000 };
 
 /** The pause after a failure. Where watches do not work, it is also how often the data is read. */
 const RETRY_MS = 2000;
@@ -92,7 +95,7 @@ export class Live {
   async #wait(value, feed, loadMs) {
     const { outdated } = this.source;
     if (typeof outdated === "number") return sleep(Math.max(outdated, loadMs), feed.signal);
-    const rest = sleep(Math.min(Math.max(REST.factor * loadMs, REST.minMs), REST.maxMs), feed.signal);
+    const rest = sleep(Math.min(Math.max(REST.factor * loadMs, REST.minMs), loadMs + REST.maxMs), feed.signal);
     await outdated(value, feed).catch(() => sleep(RETRY_MS, feed.signal));
     return rest;
   }

@@ -106,6 +106,6 @@ async function submit(open, action) {
 /** @param {Error} error */
 function explain(error) {
   if (failedAs(error, "login")) return "Nothing was changed, because the login had expired. Try again.";
-  if (!failedAs(error, "unavailable")) return `Nothing was changed: ${error.message}.`;
+  if (!failedAs(error, "unavailable")) return `The server refused the change: ${error.message}.`;
   return `The change may or may not have been made: ${error.message}. Trying again is safe, because it compares the revision.`;
 }
