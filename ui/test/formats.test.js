@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { fromPrintable, fromText, printable, toText } from "../page/formats/bytes.js";
 import { diff } from "../page/formats/diff.js";
 import { fromHex, toHex } from "../page/formats/hex.js";
-import { parseJson } from "../page/formats/json.js";
+import { parseJson, parseObject } from "../page/formats/json.js";
 import { Metrics } from "../page/formats/prometheus.js";
 import { duration, hexId, size } from "../page/formats/units.js";
 import { Value } from "../page/formats/value.js";
@@ -45,6 +45,14 @@ test("JSON keeps its digits and the order of its fields", () => {
   const value = new Value("k", '{"b":9007199254740993,"1":[1.0,{},[]],"s":"a\\"]"}');
   assert.equal(value.bestFormat, "json");
   assert.equal(value.as("json").replace(/\s/g, ""), value.as("text"));
+});
+
+test("a field counts as an id only if it has 64 bits", () => {
+  const record = parseObject('{"a":9223372036854775807,"b":9223372036854775808,"c":1.5}');
+  assert.deepEqual(
+    ["a", "b", "c"].map((name) => record?.int64(name)),
+    [2n ** 63n - 1n, undefined, undefined],
+  );
 });
 
 test("what cannot be formatted without loss is not taken for JSON", () => {

@@ -4,6 +4,9 @@
 /** After a drawing, the next one waits this many times as long as it took, so a busy cluster cannot freeze the tab. */
 const PAUSE_FACTOR = 3;
 
+/** A longer pause would make clicks feel slow. */
+const MAX_PAUSE_MS = 200;
+
 /** @type {(() => void) | undefined} */
 let draw;
 let isScheduled = false;
@@ -22,6 +25,6 @@ export function redraw() {
     isScheduled = false;
     const started = performance.now();
     draw?.();
-    earliest = performance.now() + PAUSE_FACTOR * (performance.now() - started);
+    earliest = performance.now() + Math.min(PAUSE_FACTOR * (performance.now() - started), MAX_PAUSE_MS);
   }, earliest - performance.now());
 }

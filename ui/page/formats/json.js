@@ -29,13 +29,16 @@ export class JsonObject extends Map {
   /** @param {string} name */
   number(name) {
     const field = this.get(name);
-    return field instanceof JsonNumber ? Number(field.digits) : undefined;
+    const value = field instanceof JsonNumber ? Number(field.digits) : NaN;
+    return Math.abs(value) <= Number.MAX_SAFE_INTEGER ? value : undefined;
   }
 
   /** @param {string} name */
-  integer(name) {
+  int64(name) {
     const field = this.get(name);
-    return field instanceof JsonNumber && /^-?\d+$/.test(field.digits) ? BigInt(field.digits) : undefined;
+    if (!(field instanceof JsonNumber) || !/^-?\d{1,19}$/.test(field.digits)) return undefined;
+    const value = BigInt(field.digits);
+    return value === BigInt.asIntN(64, value) ? value : undefined;
   }
 
   /** @param {string} name */

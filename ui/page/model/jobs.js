@@ -61,7 +61,7 @@ export function jobsSource(readable, namespace) {
  */
 async function readJob({ key, value }, prefix, signal) {
   const record = parseObject(value);
-  const [process, everySecs, alive] = [decodeProcess(record), record?.number("every_secs"), record?.integer("alive")];
+  const [process, everySecs, alive] = [decodeProcess(record), record?.number("every_secs"), record?.int64("alive")];
   if (!process || everySecs === undefined || alive === undefined) return undefined;
   const job = { key, name: key.slice(prefix.length), process, everySecs };
   const ending = record?.object("result");
