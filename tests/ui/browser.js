@@ -7,7 +7,7 @@ import { chromium } from "playwright-core";
 import { Cluster } from "./cluster.js";
 import { PATIENCE_MS, findProgram, skip } from "./programs.js";
 
-/** @import { Browser, BrowserContext, Locator, Page } from "playwright-core" */
+/** @import { BrowserContext, Locator, Page } from "playwright-core" */
 /** @import { Kind, Options } from "./cluster.js" */
 /** @typedef {{ name: string, kind: Kind, byCommand: boolean }} Way How the browser gets to a cluster. */
 
@@ -17,7 +17,8 @@ export const MEMBER = { name: "a member", kind: "Keystead", byCommand: false };
 export const COMMAND = { name: "keystead ui on Keystead", kind: "Keystead", byCommand: true };
 /** @type {Way} */
 export const COMMAND_ON_ETCD = { name: "keystead ui on etcd", kind: "etcd", byCommand: true };
-const WAYS = [MEMBER, COMMAND_ON_ETCD, ...(process.env.KEYSTEAD_TEST_LONG ? [COMMAND] : [])];
+const WAYS = [MEMBER, COMMAND_ON_ETCD, COMMAND];
+const IS_LONG_RUN = Boolean(process.env.KEYSTEAD_TEST_LONG);
 
 const CHROMIUM = process.env.CHROMIUM ?? findProgram("chromium", "chromium-browser", "google-chrome");
 /** What the browser itself logs for a request that failed. */
@@ -25,26 +26,42 @@ const FAILED_REQUEST = /^Failed to load resource|^WebSocket connection to/;
 /** An overloaded machine may cause these in any scenario. */
 const SLOW_SERVER = /status of 50[34]/;
 
-/** @type {Promise<Browser> | undefined} */
-let browser;
-after(async () => (await browser)?.close());
+/** This list replaces Playwright's. The first two cost much CPU, and the others would call Google's servers. */
+const UNWANTED_FEATURES = [
+  "WebUIOmniboxPopup",
+  "WebUIOmniboxAimPopup",
+  "AimEnabled",
+  "LensOverlay",
+  "MediaRouter",
+  "NetworkTimeServiceQuerying",
+  "OptimizationHints",
+  "PreconnectToSearch",
+];
+
+/** One window serves all scenarios. Each has its own port, and so its own storage. @type {BrowserContext | undefined} */
+let shared;
+after(() => shared?.browser()?.close());
+
+/** What went wrong in the browser during the current scenario. @type {string[]} */
+const problems = [];
 
 /**
- * Declares a test for each way. With `failsRequests`, the scenario makes some of the page's requests fail.
+ * Declares a test for each way. The short run takes only the first `inShortRun` of them, because each costs seconds of
+ * CPU. With `failsRequests`, the scenario makes some of the page's requests fail.
  * @param {string} name
- * @param {Options & { ways?: Way[], failsRequests?: boolean }} options
+ * @param {Options & { ways?: Way[], inShortRun?: number, failsRequests?: boolean }} options
  * @param {(visit: Visit) => Promise<void>} body
  */
-export function scenario(name, { ways = WAYS, failsRequests = false, ...options }, body) {
-  for (const way of ways) {
+export function scenario(name, { ways = WAYS, inShortRun = 2, failsRequests = false, ...options }, body) {
+  if (!IS_LONG_RUN && inShortRun === 0) test(name, (t) => skip(t, "only the long run has time for it"));
+  for (const way of IS_LONG_RUN ? ways : ways.slice(0, inShortRun)) {
     test(`${name}: ${way.name}`, async (t) => {
       if (!CHROMIUM) return skip(t, "Chromium is missing");
       const cluster = await Cluster.start(t, way.kind, options);
       if (!cluster) return;
-      browser ??= chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
-      const context = await (await browser).newContext({ ignoreHTTPSErrors: true, reducedMotion: "reduce" });
-      context.setDefaultTimeout(PATIENCE_MS);
-      const problems = await recordProblems(context);
+      const context = (shared ??= await openWindow(CHROMIUM));
+      const tabs = () => context.pages().slice(1);
+      problems.length = 0;
       try {
         await body(new Visit(cluster, way, context));
         const isExpected = (/** @type {string} */ it) => (failsRequests ? FAILED_REQUEST : SLOW_SERVER).test(it);
@@ -53,20 +70,23 @@ export function scenario(name, { ways = WAYS, failsRequests = false, ...options 
           [],
         );
       } catch (error) {
-        for (const page of context.pages()) t.diagnostic(await page.locator("body").innerText());
+        for (const page of tabs()) t.diagnostic(await page.locator("body").innerText());
         t.diagnostic(problems.join("\n"));
         throw error;
       } finally {
-        await context.close();
+        await Promise.all(tabs().map((page) => page.close()));
       }
     });
   }
 }
 
-/** @param {BrowserContext} context */
-async function recordProblems(context) {
-  /** @type {string[]} */
-  const problems = [];
+/** @param {string} executablePath */
+async function openWindow(executablePath) {
+  const args = ["--disable-gpu", "--disable-quic", `--disable-features=${UNWANTED_FEATURES.join(",")}`];
+  const browser = await chromium.launch({ executablePath, args, timeout: 2 * PATIENCE_MS });
+  const viewport = { width: 1024, height: 640 };
+  const context = await browser.newContext({ viewport, ignoreHTTPSErrors: true, reducedMotion: "reduce" });
+  context.setDefaultTimeout(PATIENCE_MS);
   context.on("console", (message) => {
     if (["error", "warning"].includes(message.type())) problems.push(`${message.text()} at ${message.location().url}`);
   });
@@ -78,7 +98,9 @@ async function recordProblems(context) {
   await context.addInitScript(() =>
     addEventListener("securitypolicyviolation", (it) => console.error(`${it.violatedDirective}: ${it.blockedURI}`)),
   );
-  return problems;
+  // This tab keeps the window open.
+  await context.newPage();
+  return context;
 }
 
 /** A cluster and a browser for it. */

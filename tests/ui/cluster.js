@@ -1,5 +1,6 @@
 // A cluster of Keystead or etcd for one test, and the command line for it.
 
+import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -104,9 +105,15 @@ export class Cluster {
     return this.command(...args).output();
   }
 
-  /** Writes a key, and tries again while the members elect a leader. @param {string} key @param {string} value */
+  /** Makes a change. An election can fail it at any time, also after it was applied. @param {string[]} args */
+  async #ensure(...args) {
+    const wasApplied = (/** @type {Error} */ error) => assert.match(error.message, /name (already exists|not found)/);
+    await eventually(() => this.run(...args).catch(wasApplied));
+  }
+
+  /** @param {string} key @param {string} value */
   async put(key, value) {
-    await eventually(() => this.run("put", key, value));
+    await this.#ensure("put", key, value);
   }
 
   /** Returns a key's value; empty if there is no such key. @param {string} key */
@@ -116,24 +123,24 @@ export class Cluster {
 
   /** Adds the users `root` and `reader`, who may only read `open/`. Their password is `secret`. */
   async enableAuthentication() {
-    await this.run("user", "add", "root:secret");
-    await this.run("user", "grant-role", "root", "root");
-    await this.run("role", "add", "readers");
-    await this.run("role", "grant-permission", "readers", "--prefix", "read", "open/");
+    await this.#ensure("user", "add", "root:secret");
+    await this.#ensure("user", "grant-role", "root", "root");
+    await this.#ensure("role", "add", "readers");
+    await this.#ensure("role", "grant-permission", "readers", "--prefix", "read", "open/");
     await this.#addReader();
-    await this.run("auth", "enable");
+    await this.#ensure("auth", "enable", "--user=root:secret");
     if (!this.flags.includes("--client-cert-auth")) this.credentials.push("--user=root:secret");
   }
 
   /** Ends the tokens of `reader`, as their time would. A short lifetime would also end them at the wrong moments. */
   async expireReaderTokens() {
-    await this.run("user", "delete", "reader");
+    await this.#ensure("user", "delete", "reader");
     await this.#addReader();
   }
 
   async #addReader() {
-    await this.run("user", "add", "reader:secret");
-    await this.run("user", "grant-role", "reader", "readers");
+    await this.#ensure("user", "add", "reader:secret");
+    await this.#ensure("user", "grant-role", "reader", "readers");
   }
 
   /** Starts `keystead ui`, and returns its link. `--user=` lends no password. @param {string[]} args */

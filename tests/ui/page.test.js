@@ -128,7 +128,7 @@ scenario("two people edit one key", {}, async (visit) => {
   await eventually(async () => assert.equal(await cluster.value("color"), "red"));
 });
 
-scenario("a deletion says how many keys it takes, and takes no more", {}, async (visit) => {
+scenario("a deletion says how many keys it takes, and takes no more", { inShortRun: 1 }, async (visit) => {
   const { cluster } = visit;
   const keys = async () => (await cluster.run("get", "", "--prefix", "--keys-only")).split(/\n+/).filter(Boolean);
   for (const key of ["old/a", "old/b/c", "older"]) await cluster.put(key, "value");
@@ -177,7 +177,7 @@ scenario("a restricted user logs in, and the login expires", { tls: "server", fa
 
 scenario(
   "with users, a member's page still reaches the other members",
-  { ways: [MEMBER], size: 2, failsRequests: true },
+  { ways: [MEMBER], inShortRun: 0, size: 2, failsRequests: true },
   async (visit) => {
     await visit.cluster.enableAuthentication();
     const page = await visit.open("cluster");
@@ -188,7 +188,7 @@ scenario(
 
 scenario(
   "a store like kubeadm's can be read but not changed",
-  { ways: [COMMAND_ON_ETCD], tls: "mutual" },
+  { ways: [COMMAND_ON_ETCD], inShortRun: 0, tls: "mutual" },
   async (visit) => {
     await visit.cluster.put("/registry/pods/default/web", "{}");
     const page = await visit.openAt(await visit.cluster.ui());
@@ -200,16 +200,20 @@ scenario(
   },
 );
 
-scenario("a lent password needs no login, and is renewed", { ways: [COMMAND], failsRequests: true }, async (visit) => {
-  const { cluster } = visit;
-  await cluster.enableAuthentication();
-  await cluster.put("open/color", "red");
-  const page = await visit.openAt(`${await cluster.ui("--user=reader:secret")}#/keys?key=open/color`);
-  await shows(region(page, "Key"), "red");
-  await cluster.expireReaderTokens();
-  await cluster.put("open/color", "green");
-  await shows(region(page, "Key"), "green");
-});
+scenario(
+  "a lent password needs no login, and is renewed",
+  { ways: [COMMAND], inShortRun: 0, failsRequests: true },
+  async (visit) => {
+    const { cluster } = visit;
+    await cluster.enableAuthentication();
+    await cluster.put("open/color", "red");
+    const page = await visit.openAt(`${await cluster.ui("--user=reader:secret")}#/keys?key=open/color`);
+    await shows(region(page, "Key"), "red");
+    await cluster.expireReaderTokens();
+    await cluster.put("open/color", "green");
+    await shows(region(page, "Key"), "green");
+  },
+);
 
 scenario("a key can be found and edited with the keyboard alone", { ways: [MEMBER] }, async (visit) => {
   const { cluster } = visit;
