@@ -14,7 +14,7 @@ import { icon } from "../widgets/icon.js";
 import { announcements, empty, loaded, notice } from "../widgets/notice.js";
 import { themeButton } from "../widgets/theme.js";
 import { loginView, logOut } from "./login.js";
-import { VIEWS } from "./navigation.js";
+import { codeOf, VIEWS } from "./navigation.js";
 
 /** @import { Context } from "../api/wire.d.ts" */
 /** @import { Live } from "../dom/live.js" */
@@ -33,8 +33,11 @@ export function page() {
   const view = VIEWS.find((candidate) => candidate.id === id);
   const title = [query["key"] ?? query["prefix"], view?.title, "Keystead"].filter(Boolean).join(" · ");
   if (document.title !== title) document.title = title;
+  const code = view && codeOf(view);
   const content = loaded(access, (value) =>
-    view ? view.draw(value) : empty("search", "There is no such view", "Choose one from the navigation."),
+    code
+      ? loaded(code, (draw) => draw(value))
+      : empty("search", "There is no such view", "Choose one from the navigation."),
   );
   const isLost = failedAs(status.error, "unavailable");
   return [
