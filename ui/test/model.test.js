@@ -93,6 +93,7 @@ test("the verdict names the worst problem first", () => {
     return findings(/** @type {Cluster} */ (/** @type {unknown} */ (cluster)), [])[0].sentence;
   }
   assert.match(sentence({ state: "connected" }), /^All is well: all 3 members are up, m2 leads/);
+  assert.match(sentence({ state: "silent" }), /^m3 does not answer/);
   assert.match(sentence({ state: "unknown" }), /no word yet from m3/);
   assert.match(sentence({ state: "down" }), /^m3 is down; one more failure/);
   assert.match(sentence({ state: "down" }, { leader: 0n }), /^There is no leader/);

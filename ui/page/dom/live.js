@@ -108,12 +108,22 @@ export class Live {
 export class Task {
   /** @type {Error | undefined} */
   error;
-  isPaused = false;
+  #begin;
   #stopper = new AbortController();
 
-  /** @param {T} work */
-  constructor(work) {
-    this.work = work;
+  /**
+   * @param {() => T} begin
+   * @param {boolean} isPaused
+   */
+  constructor(begin, isPaused) {
+    this.#begin = begin;
+    this.work = begin();
+    this.isPaused = isPaused;
+  }
+
+  repeat() {
+    this.work = this.#begin();
+    this.resume();
   }
 
   pause() {
@@ -166,8 +176,8 @@ export function follow(id, source) {
  * @param {string} id
  * @param {() => T} begin
  */
-export function perform(id, begin) {
-  return use(id, () => new Task(begin()));
+export function perform(id, begin, { isPaused = false } = {}) {
+  return use(id, () => new Task(begin, isPaused));
 }
 
 /**

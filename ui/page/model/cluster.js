@@ -17,8 +17,8 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
  * @property {string} name
  * @property {string[]} urls
  * @property {boolean} isLearner
- * @property {"asking" | "up" | "connected" | "down" | "unstarted" | "unknown"} state A member that is `connected` does
- *   not answer the page, but the other members reach it.
+ * @property {"asking" | "up" | "connected" | "silent" | "down" | "unstarted" | "unknown"} state A member that does not
+ *   answer the page while its peers reach it is `connected`, or `silent` if the page should be able to reach it too.
  * @property {Status | undefined} [status]
  * @property {number | undefined} [lag] How many committed entries it has not applied.
  */
@@ -48,7 +48,16 @@ export function clusterSource(context) {
         readMetrics(context, status.member, limited),
         ...asked.map((member) => ask(context, member, limited)),
       ]);
-      const judged = members.map((member) => judge(context, member, status, metrics));
+      const reachesOthers = members.some(({ id, state }) => state === "up" && id !== status.member);
+      /** @type {Member[]} */
+      const judged = members.map((member) => {
+        if (member.state !== "asking") return member;
+        const state = stateByPeers(context, member.id, status, metrics);
+        // A frozen process keeps its connections open.
+        const before = previous?.members.find(({ id }) => id === member.id)?.state;
+        const hasRoute = reachesOthers || before === "up" || before === "silent";
+        return { ...member, state: hasRoute && state !== "down" ? "silent" : state };
+      });
       return assemble(status, judged, metrics);
     },
     outdated: STATUS_POLL_MS,
@@ -133,16 +142,15 @@ function answering(member, status) {
 /**
  * Decides about a member that did not answer. The browser may only lack a route to it, so its peers' view counts.
  * @param {Context} context
- * @param {Member} member
+ * @param {bigint} id
  * @param {Status} own
  * @param {Metrics | undefined} metrics
- * @returns {Member}
+ * @returns {Member["state"]}
  */
-function judge(context, member, own, metrics) {
-  if (member.state !== "asking") return member;
-  const links = metrics?.sum("etcd_network_active_peers", `Remote="${hexId(member.id)}"`);
-  if (links || (!metrics && member.id === own.leader)) return { ...member, state: "connected" };
-  return { ...member, state: metrics || context.server === "command" ? "down" : "unknown" };
+function stateByPeers(context, id, own, metrics) {
+  const links = metrics?.sum("etcd_network_active_peers", `Remote="${hexId(id)}"`);
+  if (links || (!metrics && id === own.leader)) return "connected";
+  return metrics || context.server === "command" ? "down" : "unknown";
 }
 
 /**

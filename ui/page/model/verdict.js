@@ -111,6 +111,13 @@ function* availability({ members, status }) {
       advice: `Start ${down.length === 1 ? "it" : "them"} again, or check the network. Replace a member that has lost its data.`,
     };
   }
+  for (const { name } of members.filter(({ state }) => state === "silent")) {
+    yield {
+      tone: "warning",
+      sentence: `${name} does not answer.`,
+      advice: "It may be frozen or overloaded. Check its process, and the route to its client URL.",
+    };
+  }
   for (const { id, name } of members.filter(({ state }) => state === "unstarted")) {
     yield {
       tone: "warning",

@@ -133,6 +133,7 @@ function state(member) {
     asking: badge("neutral", "Asking…"),
     up: badge("good", "Up"),
     connected: [badge("good", "Up"), unreachable],
+    silent: badge("warning", "No answer"),
     down: badge("bad", "Down"),
     unstarted: badge("warning", "Not started"),
     unknown: [badge("neutral", "Unknown"), unreachable],

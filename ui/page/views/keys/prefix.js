@@ -21,18 +21,11 @@ import { pathHeader } from "./path.js";
 const SMALL_KEYS = 1000;
 
 /**
- * The measurement that the user has asked for. Each one has a new number.
- * @type {{ prefix: Bytes | undefined, number: number }}
- */
-let requested = { prefix: undefined, number: 0 };
-
-/**
  * @param {Range[]} readable
  * @param {Bytes} prefix
  */
 export function prefixPanel(readable, prefix) {
   const live = follow(`count ${prefix}`, countSource(readable, prefix));
-  if (requested.prefix !== prefix) requested.prefix = undefined;
   const canDelete = prefix !== "" && Boolean(live.value?.total);
   const remove = canDelete && changeButton("Delete prefix", () => confirmPrefixDeletion(prefix), { isDangerous: true });
   return h(
@@ -61,18 +54,17 @@ export function prefixPanel(readable, prefix) {
  * @param {number} total
  */
 function largePrefix(readable, prefix, total) {
-  const measure = () => (requested = { prefix, number: requested.number + 1 });
+  const task = perform(`measure ${prefix}`, () => new Usage(readable, prefix), { isPaused: true });
+  const { work } = task;
   const line = (/** @type {Content} */ text, /** @type {string} */ label, /** @type {() => void} */ onclick) =>
     h("div.progress", h("p.muted", text), h("button", { onclick }, label));
-  if (requested.prefix === undefined) {
+  if (task.isPaused && work.keys === 0) {
     const cost = "To see which prefixes take the space, the page must read every value. You can stop it at any time.";
-    return [facts([["Keys", number(total)]]), line(cost, "Measure space", measure)];
+    return [facts([["Keys", number(total)]]), line(cost, "Measure space", () => task.resume())];
   }
-  const task = perform(`measure ${requested.number}`, () => new Usage(readable, prefix));
-  const { work } = task;
   const share = work.keys / total;
   const state = work.done
-    ? line(`Measured at revision ${number(work.pager.revision)}.`, "Measure again", measure)
+    ? line(`Measured at revision ${number(work.pager.revision)}.`, "Measure again", () => task.repeat())
     : line(
         [`Measured ${count(work.keys, "key")} so far (${percent(share)})`, bar(share)],
         task.isPaused ? "Continue" : "Stop",
