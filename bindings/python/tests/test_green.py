@@ -139,3 +139,26 @@ def test_a_blocked_hub_leaves_the_registry_and_a_forked_child_runs_no_check(libr
     """
     told = run("\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix)
     assert told == ["0", "[]"]
+
+
+@pytest.mark.parametrize("library", ["gevent", "eventlet"])
+def test_a_forked_child_does_not_silence_the_log_of_its_parent(library, keystead_member, prefix):
+    program = """
+        import logging
+        records = []
+        logging.getLogger("keystead").addFilter(lambda record: records.append(record.getMessage()))
+        check = keystead.Check(lambda: True, interval="10ms", timeout="100ms")
+        with client.register("svc", "a:1", ttl="60s", check=check) as registration:
+            until(lambda: registration.state.name == "registered")
+            # The hub is blocked until the child has ended, so the child's hub is the first to see the new record.
+            while registration.state.name != "failing":
+                os.sched_yield()
+            if (child := os.fork()) == 0:
+                green.sleep(0.1)
+                os._exit(0)
+            os.waitid(os.P_PID, child, os.WEXITED)
+            until(lambda: any("its check fails" in record for record in records))
+        print("logged")
+    """
+    told = run("\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix)
+    assert told == ["logged"]

@@ -106,6 +106,18 @@ def new_lock() -> Any:
     return threading.Lock()
 
 
+def leave_to_parent(descriptor: int) -> None:
+    """Replaces a descriptor in a forked child with a readable one, which ends its reader.
+
+    eventlet shares its epoll instance with the parent. A reader that ended on the parent's descriptor would remove
+    that from it, and the parent's reader would never wake again.
+    """
+    readable, writable = os.pipe()
+    os.close(writable)
+    os.dup2(readable, descriptor, inheritable=False)
+    os.close(readable)
+
+
 class _Future:
     """The result of a call, with the methods of an asyncio future that the native queue uses."""
 
@@ -163,15 +175,7 @@ class _Calls:
             future.answer = future.error = None
 
     def leave_to_parent(self) -> None:
-        """Replaces the descriptor in a forked child with a readable one, which ends the reader.
-
-        eventlet shares its epoll instance with the parent. A reader that ended on the parent's descriptor would remove
-        that from it, and the parent would never see another result.
-        """
-        readable, writable = os.pipe()
-        os.close(writable)
-        os.dup2(readable, self._queue.fileno(), inheritable=False)
-        os.close(readable)
+        leave_to_parent(self._queue.fileno())
 
     def _read(self) -> None:
         try:

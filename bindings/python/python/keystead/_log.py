@@ -18,13 +18,15 @@ _logger.addHandler(logging.NullHandler())
 _starting = threading.Lock()
 # Held while the thread passes on records.
 _taking: "threading.Lock | None" = None
+# The descriptor on which a green thread waits for records.
+_descriptor: int | None = None
 # Whether this process takes its log records. A forked child begins with its first call.
 started = False
 
 
 def start() -> None:
     """Starts the thread that takes log records, unless it runs in this process already."""
-    global _taking, started
+    global _descriptor, _taking, started
     with _starting:
         if started:
             return
@@ -32,6 +34,7 @@ def start() -> None:
         if green := _green.patcher():
             # The locks and sockets of the log handlers are green, too, so a real thread must not use them.
             descriptor, pid = _native.records_fileno(), os.getpid()
+            _descriptor = descriptor
             green.spawn(lambda: _take_green(green, descriptor, pid))
         else:
             taking = threading.Lock()
@@ -91,8 +94,10 @@ def _log(level: int, at: float, module: str, message: str, lost_before: int) -> 
 
 
 def _in_child() -> None:
-    global _starting, _taking, started
-    _starting, _taking, started = threading.Lock(), None, False
+    global _descriptor, _starting, _taking, started
+    if _descriptor is not None:
+        _green.leave_to_parent(_descriptor)
+    _descriptor, _starting, _taking, started = None, threading.Lock(), None, False
 
 
 os.register_at_fork(after_in_child=_in_child)
