@@ -32,6 +32,12 @@ impl Subject {
                 "an endpoint's metadata is nested too deeply",
             ));
         }
+        if subject.service.ends_with(b"/") {
+            tracing::warn!(
+                service = ?subject.service,
+                "the name of a service ends with a slash, so exact resolvers of the name without it skip this endpoint"
+            );
+        }
         Ok(subject)
     }
 
