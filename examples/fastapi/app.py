@@ -19,7 +19,7 @@ client = keystead.AsyncClient(from_env=True)  # connects with its first call
 
 
 async def healthy() -> None:
-    """Fails while the event loop is blocked. Ask the database here, too."""
+    """Fails while the event loop is blocked."""
 
 
 async def drain_on_sigterm(registration: keystead.AsyncRegistration) -> None:

@@ -102,12 +102,12 @@ impl Client {
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
     /// # use keystead_client::{Check, Endpoint, Register};
     /// # use std::time::Duration;
-    /// let database = Check::new(|| async {
-    ///     let connected = tokio::net::TcpStream::connect("localhost:5432").await;
-    ///     connected.map(drop).map_err(|error| format!("no database: {error}"))
+    /// let listening = Check::new(|| async {
+    ///     let connected = tokio::net::TcpStream::connect("127.0.0.1:80").await;
+    ///     connected.map(drop).map_err(|error| format!("not listening: {error}"))
     /// });
     /// let register = Register::new("services/api", Endpoint::new("10.0.0.1:80"));
-    /// let registration = client.register_checked(register, database).await?;
+    /// let registration = client.register_checked(register, listening).await?;
     /// // Serve requests. Before stopping:
     /// registration.drain(Duration::from_secs(2)).await?;
     /// # Ok(())

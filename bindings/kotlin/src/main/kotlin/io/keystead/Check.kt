@@ -15,7 +15,7 @@ import kotlin.time.toKotlinDuration
  *
  * ```
  * Check.url("http://127.0.0.1:8080/health").interval(1.seconds)
- * Check.suspending { database.ping() }.failureThreshold(1)
+ * Check.suspending { worker.ping() }.failureThreshold(1)
  * ```
  *
  * A check is immutable and may serve several registrations: each method returns a changed copy. `register` refuses a wrong URL or option
