@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use keystead_client::RegistrationState::{Failing, Withdrawn};
 use keystead_client::{
-    Access, Check, Client, ConnectOptions, Credentials, KeyRange, Kind, Permission, Range,
+    Access, Check, Client, Compact, ConnectOptions, Credentials, KeyRange, Kind, Permission, Range,
     Registration,
 };
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -18,8 +18,12 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::registry::{ADDRESS, KEY, connect, is_registered, lasting, register, wait_for_state};
-use super::{TIMEOUT, eventually, keys_below, on_each, on_each_with};
+use super::registry::{
+    ADDRESS, KEY, connect, is_registered, lasting, register, wait_for_state, wait_for_watch,
+};
+use super::relay::{Mode, Relay};
+use super::watch::copy_directory;
+use super::{TIMEOUT, client_of, eventually, keys_below, on_each, on_each_with};
 
 /// A registration whose check the test controls. Each failure has another reason.
 struct Patient {
@@ -152,8 +156,6 @@ async fn a_failing_endpoint_stays_out_when_its_session_is_replaced() {
     on_each(async |server| {
         let client = connect(server);
         let patient = Patient::register(&client, "services/api", ADDRESS, false).await;
-        // It shares the session, and notices the revocation long before the next renewal.
-        let _healthy = register(&client, "other").await;
         let keys = async || {
             client
                 .range(Range::new(KeyRange::prefix("services/")))
@@ -167,6 +169,95 @@ async fn a_failing_endpoint_stays_out_when_its_session_is_replaced() {
         assert_eq!(counts(&client).await, (0, 1));
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_deleted_reason_is_stored_again() {
+    on_each(async |server| {
+        let client = connect(server);
+        // The reason never changes, so only the deletion can cause another write.
+        let check = Check::new(|| async { Err("tired".to_owned()) });
+        let check = Check {
+            timeout: TIMEOUT,
+            ..check
+        };
+        let registered = client
+            .register_checked(lasting("services/api", ADDRESS), check)
+            .await;
+        let registration = registered.expect("registered");
+        let stored = async || {
+            let keys = client
+                .range(Range::new(KeyRange::prefix("services/")))
+                .await;
+            keys.expect("a read").kvs.pop()
+        };
+        for _ in 0..2 {
+            let reason = eventually("the reason", &stored).await;
+            client.delete(reason.key).await.expect("deleted");
+        }
+        eventually("the reason", &stored).await;
+        assert_eq!(registration.state(), Failing);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_registry_is_corrected_after_a_restore_that_does_not_lower_the_revision() {
+    // `snapshot restore --bump-revision --mark-compacted` looks like the second case.
+    for compacts in [false, true] {
+        on_each(async |server| {
+            let relay = Relay::before(server.address()).await;
+            let client = client_of([relay.address()]).with_deadline(TIMEOUT);
+            let recovered = Patient::register(&client, "services/api", ADDRESS, false).await;
+            let failed = Patient::register(&client, "services/api", "failed:80", true).await;
+            wait_for_watch(&client, &failed.registration).await;
+            let (data, backup) = (
+                server.directory().join("data"),
+                server.directory().join("backup"),
+            );
+            server.kill();
+            copy_directory(&data, &backup);
+            server.restart().await;
+            failed.fail().await;
+            recovered.recover().await;
+            wait_for_watch(&connect(server), &recovered.registration).await;
+
+            relay.set(Mode::Cut);
+            server.kill();
+            std::fs::remove_dir_all(&data).expect("the directory exists");
+            copy_directory(&backup, &data);
+            server.restart().await;
+            let operator = connect(server);
+            let mut revision = 0;
+            while revision < 30 {
+                revision = operator
+                    .put("other", "")
+                    .await
+                    .expect("written")
+                    .header
+                    .revision;
+            }
+            if compacts {
+                let compact = Compact {
+                    revision,
+                    ..Compact::default()
+                };
+                operator.compact(compact).await.expect("compacted");
+            }
+            relay.set(Mode::Open);
+            eventually("one current key of each endpoint", async || {
+                let api = operator.service("services/api").await.expect("a read");
+                let ([healthy], [_]) = (&api.healthy[..], &api.failing[..]) else {
+                    return None;
+                };
+                let keys = keys_below(&operator, "services/").await;
+                (healthy.endpoint.address == ADDRESS && keys == 2).then_some(())
+            })
+            .await;
+            assert!(is_registered(&recovered.registration));
+        })
+        .await;
+    }
 }
 
 #[tokio::test]

@@ -75,10 +75,10 @@ fn client_of<const N: usize>(addresses: [SocketAddr; N]) -> Client {
 }
 
 /// The number of keys that begin with `prefix`.
-async fn keys_below(client: &Client, prefix: &'static str) -> i64 {
+async fn keys_below(client: &Client, prefix: &str) -> i64 {
     let count = Range {
         count_only: true,
-        ..Range::new(KeyRange::prefix(prefix))
+        ..Range::new(KeyRange::prefix(prefix.to_owned()))
     };
     client.range(count).await.expect("a read").count
 }

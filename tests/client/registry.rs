@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use keystead_client::serde_json::json;
 use keystead_client::{
-    Client, Compact, Endpoint, EventKind, KeyRange, Loss, Notice, Pick, Process, Put, Range,
-    Register, Registration, RegistrationState, Resolve, Resolver, Watch,
+    Client, Endpoint, EventKind, KeyRange, Loss, Notice, Pick, Process, Put, Range, Register,
+    Registration, RegistrationState, Resolve, Resolver, Watch,
 };
 use keystead_tests::{Server, oracle};
 use tokio::time::timeout;
@@ -44,6 +44,21 @@ pub(super) fn is_registered(registration: &Registration) -> bool {
 pub(super) async fn wait_for_state(registration: &Registration, state: RegistrationState) {
     eventually(&format!("{state:?}"), async || {
         (registration.state() == state).then_some(())
+    })
+    .await;
+}
+
+/// Waits until a healthy registration watches its key: it reacts when the key is overwritten and when it is free.
+pub(super) async fn wait_for_watch(operator: &Client, registration: &Registration) {
+    let key = std::str::from_utf8(registration.key()).expect("it is text");
+    operator.put(key.to_owned(), "").await.expect("written");
+    eventually("a further key", async || {
+        (keys_below(operator, key).await == 2).then_some(())
+    })
+    .await;
+    operator.delete(key.to_owned()).await.expect("deleted");
+    eventually("the key", async || {
+        operator.get(key.to_owned()).await.ok()?
     })
     .await;
 }
@@ -276,23 +291,15 @@ async fn a_registration_outlives_a_client_that_overwrites_its_key() {
 }
 
 #[tokio::test]
-async fn a_deletion_is_noticed_after_its_history_was_compacted() {
+async fn a_deletion_during_an_interruption_is_not_undone() {
     on_each(async |server| {
         let relay = Relay::before(server.address()).await;
         let client = client_of([relay.address()]).with_deadline(TIMEOUT);
         let operator = connect(server);
         let registration = register(&client, "services/api").await;
+        wait_for_watch(&operator, &registration).await;
         relay.set(Mode::Cut);
         operator.delete(KEY).await.expect("deleted");
-        operator.put("other", "").await.expect("written");
-        let later = operator.put("other", "").await.expect("written");
-        operator
-            .compact(Compact {
-                revision: later.header.revision,
-                ..Compact::default()
-            })
-            .await
-            .expect("compacted");
         relay.set(Mode::Open);
         wait_for_state(&registration, RegistrationState::Removed).await;
     })
@@ -313,12 +320,7 @@ async fn a_key_that_a_restore_has_undone_is_written_again() {
         copy_directory(&data, &backup);
         server.restart().await;
         let registration = register(&client, "services/api").await;
-        // The registration's answer to this write shows that its watch runs.
-        client.put(KEY, "").await.expect("written");
-        eventually("a further key", async || {
-            (keys_below(&client, KEY).await == 2).then_some(())
-        })
-        .await;
+        wait_for_watch(&client, &registration).await;
         server.kill();
         std::fs::remove_dir_all(&data).expect("the directory exists");
         copy_directory(&backup, &data);

@@ -13,6 +13,7 @@ use keystead_proto::mvccpb::KeyValue;
 use tokio::time::{Instant, sleep};
 
 use super::entry::{self, CheckFailure};
+use super::lazy_watch::LazyWatch;
 use super::reason::Reason;
 use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
@@ -28,9 +29,7 @@ use crate::session::names::Name;
 use crate::session::task::SessionHandle;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
-use crate::watch::Watch;
-use crate::watch::notice::{Event, EventKind, Notice, ResetCause};
-use crate::watch::watcher::Watcher;
+use crate::watch::notice::{Event, EventKind, Notice};
 
 /// How long a claim whose key is gone waits before it asks for its lease again. A member can report the deletions of a
 /// revoked lease a moment before the leader has forgotten that lease.
@@ -57,7 +56,7 @@ pub(super) struct Claim {
     hold: Hold,
     /// The user may not read the keys or write a further one, so the claim has overwritten the plain key.
     blind: bool,
-    watcher: Option<Watcher>,
+    watch: LazyWatch,
 }
 
 /// What the registry should hold.
@@ -74,7 +73,12 @@ pub(super) enum Hold {
     None,
     /// It has this key.
     Key(KeyValue),
-    /// The key is gone, and the claim does not know yet whether its lease is gone too.
+    /// A read did not find the key that the claim had at a revision. It was deleted, or a restore has undone it.
+    Missing {
+        held: KeyValue,
+        seen_at: i64,
+    },
+    /// The key was deleted, and the claim does not know yet whether its lease is gone too.
     Vanished,
     /// Another client has deleted the key. The claim writes no key any more.
     Removed,
@@ -108,6 +112,8 @@ impl Claim {
         let further = name.key(session.validity().lease());
         Claim {
             reason: Reason::new(subject.failing_key(&further)),
+            // `$` follows `#`, so the range has the plain key and all further ones.
+            watch: LazyWatch::new(KeyRange::between(plain.clone(), join(&plain, b"$"))),
             plain: Slot {
                 key: plain,
                 seen: None,
@@ -121,7 +127,6 @@ impl Claim {
             unknown_write: None,
             hold: Hold::None,
             blind: false,
-            watcher: None,
             client,
             subject,
             session,
@@ -169,31 +174,18 @@ impl Claim {
         if self.blind || self.revision == 0 {
             return std::future::pending().await;
         }
-        let watcher = match &self.watcher {
-            Some(watcher) => watcher,
-            None => {
-                // `$` follows `#`, so the range has the plain key and all further ones.
-                let keys = KeyRange::between(self.plain.key.clone(), join(&self.plain.key, b"$"));
-                let watch = Watch {
-                    start_revision: self.revision,
-                    ..Watch::new(keys)
-                };
-                self.watcher.insert(self.client.watch(watch).await?)
-            }
+        let notice = tokio::select! {
+            notice = self.watch.next(&self.client, self.revision) => notice?,
+            changed = self.reason.changed(&self.client) => return changed,
         };
-        match watcher.next().await {
-            Ok(Some(Notice::Events { events, .. })) => self.apply(events),
-            Ok(Some(Notice::Reset { cause, .. })) => {
-                self.stale = true;
-                if cause == ResetCause::Restored {
-                    self.forget_writes();
-                }
+        match notice {
+            Some(Notice::Events { events, .. }) => self.apply(events),
+            Some(Notice::Reset { .. }) => self.suspect_restore(),
+            Some(Notice::Resumed { revision }) => {
+                self.revision = self.revision.max(revision);
+                self.suspect_restore();
             }
-            Ok(Some(_)) => {}
-            ended => {
-                self.watcher = None;
-                ended?;
-            }
+            _ => {}
         }
         Ok(())
     }
@@ -203,7 +195,7 @@ impl Claim {
     /// # Errors
     /// The server refused the removal.
     pub(super) async fn leave(&mut self) -> Result<()> {
-        self.watcher = None;
+        self.watch.stop();
         let mut failures = 0;
         while self.session.usable().is_ok() {
             match self.settle(Goal::Absent).await {
@@ -232,11 +224,8 @@ impl Claim {
     async fn settle_guarded(&mut self, goal: Goal<'_>) -> Result<()> {
         let mut refusal = None;
         loop {
-            if self.hold == Hold::Vanished && goal != Goal::Absent {
-                self.check_lease().await?;
-                sleep(REVOKE_LAG).await;
-                self.check_lease().await?;
-                self.hold = Hold::Removed;
+            if goal != Goal::Absent {
+                self.explain_absence().await?;
             }
             let goal = if self.hold == Hold::Removed {
                 Goal::Absent
@@ -264,7 +253,9 @@ impl Claim {
                 }
             }
             if has_reason {
-                self.reason.record(goal.failure(), refusal, Instant::now());
+                let stored_at = refusal.map_or(Ok(self.revision), Err);
+                self.reason
+                    .record(goal.failure(), stored_at, Instant::now());
             }
             return Ok(());
         }
@@ -319,13 +310,16 @@ impl Claim {
             };
             slot.seen = read.kvs.pop();
         }
-        self.revision = answer.header.revision;
+        let read_before = std::mem::replace(&mut self.revision, answer.header.revision);
         self.stale = false;
         if answer.succeeded && self.hold != Hold::Removed {
             // No other client has changed the slots, so a missing key is one that this claim has deleted.
             self.hold = Hold::None;
         }
-        self.update_hold();
+        self.update_hold(|held| Hold::Missing {
+            held: held.clone(),
+            seen_at: read_before.max(held.mod_revision),
+        });
         Ok(answer.succeeded)
     }
 
@@ -394,11 +388,11 @@ impl Claim {
                 slot.seen = (kind == EventKind::Put).then_some(kv);
             }
         }
-        self.update_hold();
+        self.update_hold(|_| Hold::Vanished);
     }
 
-    /// Derives the hold from the slots.
-    fn update_hold(&mut self) {
+    /// Derives the hold from the slots. `gone` gives the hold if the key has disappeared without an explanation.
+    fn update_hold(&mut self, gone: impl FnOnce(&KeyValue) -> Hold) {
         if self.hold == Hold::Removed {
             return;
         }
@@ -417,17 +411,39 @@ impl Claim {
             self.hold = if overwritten || maybe_own_deletion {
                 Hold::None
             } else {
-                Hold::Vanished
+                gone(held)
             };
         }
     }
 
-    /// After a restore, a missing key was not deleted on purpose, and must be written again.
-    fn forget_writes(&mut self) {
-        self.reason.forget();
-        if self.hold != Hold::Removed {
-            self.hold = Hold::None;
+    /// Any interruption may hide a restore. With a raised revision it looks like a compaction, and a watch does not
+    /// notice it at all once the cluster has passed its old revision.
+    fn suspect_restore(&mut self) {
+        self.stale = true;
+        self.reason.doubt();
+    }
+
+    /// Decides why a key is gone. It counts as removed only if the cluster has its deletion and still has the lease. A
+    /// deletion that was compacted is undone, which does less harm than a healthy endpoint that never returns.
+    async fn explain_absence(&mut self) -> Result<()> {
+        if let Hold::Missing { held, seen_at } = &self.hold {
+            let history = Range {
+                revision: *seen_at,
+                ..Range::new(KeyRange::key(held.key.clone()))
+            };
+            self.hold = match self.client.range(history).await {
+                Ok(read) if read.kvs.contains(held) => Hold::Vanished,
+                Err(error) if is_transient(&error) => return Err(error),
+                Ok(_) | Err(_) => Hold::None,
+            };
         }
+        if self.hold == Hold::Vanished {
+            self.check_lease().await?;
+            sleep(REVOKE_LAG).await;
+            self.check_lease().await?;
+            self.hold = Hold::Removed;
+        }
+        Ok(())
     }
 
     /// Ends the session if the server does not have its lease, without waiting for the next renewal.

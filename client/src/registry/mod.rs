@@ -14,6 +14,7 @@ pub(crate) mod chooser;
 mod claim;
 pub(crate) mod endpoint;
 pub(crate) mod entry;
+mod lazy_watch;
 mod reason;
 pub(crate) mod registration;
 pub(crate) mod resolver;

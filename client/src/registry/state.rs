@@ -19,8 +19,8 @@ pub enum RegistrationState {
     /// The endpoint is not registered because its check fails: see
     /// [`Registration::failure`](crate::Registration::failure). It returns when the check passes.
     Failing,
-    /// Another client deleted the registration's key. The deletion may be intended, so the endpoint is not registered
-    /// again unless its session is lost.
+    /// Another client deleted the key of the healthy endpoint. The deletion may be intended, so the endpoint is not
+    /// registered again unless its session is lost.
     Removed,
     /// This process has withdrawn the endpoint. The state does not change again.
     Withdrawn,

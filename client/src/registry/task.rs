@@ -165,7 +165,7 @@ impl RegistrationTask {
                 after: self.loss.take(),
             },
             Hold::None => RegistrationState::Failing,
-            Hold::Vanished | Hold::Removed => RegistrationState::Removed,
+            Hold::Missing { .. } | Hold::Vanished | Hold::Removed => RegistrationState::Removed,
         };
         if self.publish(state) {
             self.log(before, state, &verdict);
