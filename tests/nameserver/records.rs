@@ -139,12 +139,16 @@ async fn what_dns_cannot_serve_is_reported() {
         add(client, "API", "10.0.0.1:80", Value::Null).await;
         add(client, "api", "10.0.0.2:80", Value::Null).await;
         add(client, "api", "unix:///run/api", Value::Null).await;
+        add(client, "api", "web:80", Value::Null).await;
+        add(client, "only-names", "web:80", Value::Null).await;
         add(client, "my\x1bapi", "10.0.0.3:80", Value::Null).await;
         let nameserver = Nameserver::ready(server, &[]).await;
         let character = r"'\u{1b}' is not an ASCII letter, a digit, - or _";
+        let mixed = "the service has IP addresses, so A and AAAA answers leave out this host name";
         let problems = json!([
             {"service": "API", "address": null, "reason": "the service api has the same DNS name"},
             {"service": "api", "address": "unix:///run/api", "reason": "the address names a Unix socket"},
+            {"service": "api", "address": "web:80", "reason": mixed},
             {"service": "my\x1bapi", "address": null, "reason": character},
         ]);
         assert_eq!(nameserver.json("/problems").await, problems);
@@ -157,9 +161,9 @@ async fn what_dns_cannot_serve_is_reported() {
 
         add(client, "my\x1bapi", "10.0.0.4:80", Value::Null).await;
         nameserver.reaches(delete(client, "API/10.0.0.1:80").await).await;
-        assert_eq!(nameserver.metric("problems").await, 2.0);
+        assert_eq!(nameserver.metric("problems").await, 3.0);
         let log = nameserver.process.log();
-        assert_eq!(log.matches("DNS cannot serve").count(), 3, "{log}");
+        assert_eq!(log.matches("DNS cannot serve").count(), 4, "{log}");
         assert!(log.contains(r#"service="my\u{1b}api""#), "{log}");
     })
     .await;

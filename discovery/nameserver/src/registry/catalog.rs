@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 
+use super::instance::Instance;
+use super::location::Host;
 use super::service::Service;
 
 pub(crate) type SharedCatalog = Arc<RwLock<Catalog>>;
@@ -120,8 +122,8 @@ impl Catalog {
     fn review(&mut self, service: &Service) -> Vec<Problem> {
         let of_name = self.name_problem(service).map(|reason| (None, reason));
         let of_addresses = service.instances.iter().filter_map(|instance| {
-            let reason = instance.location.as_ref().err()?;
-            Some((Some(instance.address.to_string()), reason.to_string()))
+            let reason = address_problem(service, instance)?;
+            Some((Some(instance.address.to_string()), reason))
         });
         let problem = |(address, reason)| Problem {
             service: service.name.clone(),
@@ -159,12 +161,21 @@ impl Catalog {
     }
 }
 
+fn address_problem(service: &Service, instance: &Instance) -> Option<String> {
+    let host = match &instance.location {
+        Ok(location) => &location.host,
+        Err(reason) => return Some(reason.to_string()),
+    };
+    let has_ip = !service.ipv4.is_empty() || !service.ipv6.is_empty();
+    let reason = "the service has IP addresses, so A and AAAA answers leave out this host name";
+    (has_ip && matches!(host, Host::Name(_))).then(|| reason.to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use keystead_client::Endpoint;
 
     use super::*;
-    use crate::registry::instance::Instance;
 
     /// Gives a service these addresses. Returns the services that have a new problem.
     fn set(catalog: &mut Catalog, name: &str, addresses: &[&str]) -> Vec<String> {
