@@ -1,15 +1,20 @@
 //! A program that a command runs, and the signals that ask this program to stop.
 
 use std::ffi::OsStr;
+use std::future::pending;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
+use std::time::Duration;
 
 use rustix::fs::{Access, access};
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
+use rustix::process::{
+    Pid, Signal, WaitOptions, kill_process, kill_process_group, test_kill_process_group, wait,
+};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
+use tokio::time::sleep;
 
 use crate::command_error::{CommandError, Exit, Result};
 
@@ -22,10 +27,14 @@ const NOT_FOUND: u8 = 127;
 /// Where the C library looks for a program if PATH is not set.
 const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
-/// The signals that ask this program to stop: SIGINT and SIGTERM.
+/// How often to look whether a process group has ended. No signal reports that.
+const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The signals that ask this program to stop: SIGINT, SIGTERM, and on request SIGHUP.
 pub struct StopSignals {
     interrupt: Signals,
     terminate: Signals,
+    hangup: Option<Signals>,
     came_during_program: bool,
 }
 
@@ -38,8 +47,18 @@ impl StopSignals {
         Ok(StopSignals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
+            hangup: None,
             came_during_program: false,
         })
+    }
+
+    /// Makes [`StopSignals::next_signal`] return SIGHUP too.
+    ///
+    /// # Errors
+    /// The signal handler could not be installed.
+    pub fn include_hangup(&mut self) -> Result<()> {
+        self.hangup = Some(signal(SignalKind::hangup())?);
+        Ok(())
     }
 
     /// Whether [`RunningProgram::run`] has received a signal.
@@ -54,7 +73,14 @@ impl StopSignals {
 
     /// Waits for the next signal, and returns it.
     pub async fn next_signal(&mut self) -> Signal {
+        let hangup = async {
+            match &mut self.hangup {
+                Some(hangup) => hangup.recv().await,
+                None => pending().await,
+            }
+        };
         tokio::select! {
+            _ = hangup => Signal::HUP,
             _ = self.interrupt.recv() => Signal::INT,
             _ = self.terminate.recv() => Signal::TERM,
         }
@@ -132,9 +158,16 @@ impl RunningProgram {
         }
     }
 
-    /// How the program ended, once [`RunningProgram::ended`] has returned that.
-    pub fn status(&self) -> Option<ExitStatus> {
-        self.status
+    /// After [`RunningProgram::ended`], waits until the program's group has no process that this one may signal.
+    pub async fn group_ended(&self) {
+        loop {
+            // An orphan stays in its group until it is reaped.
+            while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+            if test_kill_process_group(self.pid).is_err() {
+                return;
+            }
+            sleep(GROUP_POLL_INTERVAL).await;
+        }
     }
 
     /// Sends a signal to the program. Once it has been reaped, its process id may belong to another one.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use keystead_client::serde_json::{self, Value, json};
 use keystead_tests::{Kind, Server, keystead};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpListener;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
@@ -284,6 +284,61 @@ async fn a_suspended_script_is_stopped_together_with_its_server() {
     assert_eq!(running.code().await, Some(128 + 15));
     // The pipe stays open while `sleep` runs.
     assert_eq!(next_line(&mut running.output).await, None);
+}
+
+#[tokio::test]
+async fn the_server_of_a_script_is_awaited_until_it_ends_or_another_signal_arrives() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    let start = async |on_sigterm: &str| {
+        let serve = "i=0; while [ $((i += 1)) -lt 3000 ]; do sleep 0.1; done";
+        let script = format!("(trap '{on_sigterm}' TERM; echo $$; {serve}); true");
+        let mut running = Running::start(&mut register(&server, "--drain 0", &script));
+        let group = next_line(&mut running.output).await.expect("a line");
+        let group = Pid::from_raw(group.parse().expect("a number")).expect("it is positive");
+        running.send(Signal::TERM);
+        (running, group)
+    };
+    let (mut running, group) = start("sleep 0.5; exit").await;
+    assert_eq!(running.code().await, Some(128 + 15));
+    assert!(test_kill_process_group(group).is_err());
+
+    let (mut running, group) = start(r#"trap "" TERM; echo stopping"#).await;
+    running.prints(&["stopping"]).await;
+    running.send(Signal::TERM);
+    assert_eq!(running.code().await, Some(128 + 15));
+    kill_process_group(group, Signal::KILL).expect("the server still runs");
+}
+
+#[tokio::test]
+async fn without_a_program_sighup_withdraws_the_address_unless_it_is_ignored() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    let hang_up = async |disposition: &str| {
+        let register = command(&server, REGISTER.split(' '));
+        let register = register.as_std();
+        let mut env = Command::new("env");
+        env.arg(disposition)
+            .arg(register.get_program())
+            .args(register.get_args());
+        env.envs(
+            register
+                .get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        );
+        let mut running = Running::start(env.kill_on_drop(true));
+        running.reports("registered").await;
+        running.send(Signal::HUP);
+        running
+    };
+    assert_eq!(hang_up("--default-signal=HUP").await.code().await, Some(0));
+    assert_eq!(run(&server, "services").await, line(0, "", ""));
+
+    let mut running = hang_up("--ignore-signal=HUP").await;
+    assert_eq!(run(&server, "del svc/api/a:1").await, line(0, "1\n", ""));
+    running.reports("another client has removed").await;
 }
 
 #[tokio::test]

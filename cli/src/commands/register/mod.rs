@@ -23,7 +23,7 @@ use crate::duration;
 use crate::terminal::notice;
 use check_options::CheckOptions;
 use presence::{Presence, show_client_errors};
-use program::Program;
+use program::{Program, is_ignored};
 
 /// Resolvers learn of a change at once, and proxies that ask DNS within a few seconds. The program keeps half of the ten
 /// seconds that `docker stop` allows.
@@ -80,7 +80,10 @@ impl RegisterCommand {
         };
         show_client_errors();
         let presence = Presence::new(context.client_for(self.program.first())?, register, check);
-        let signals = StopSignals::listen()?;
+        let mut signals = StopSignals::listen()?;
+        if self.program.is_empty() && !is_ignored(Signal::HUP) {
+            signals.include_hangup()?;
+        }
         let (program, drain) = match &self.program[..] {
             [] => (None, Duration::ZERO),
             [name, arguments @ ..] => (Some(Program::start(name, arguments)?), DEFAULT_DRAIN),
@@ -111,6 +114,7 @@ async fn supervise(
     }
     let signal = stop.as_ref().ok().copied().flatten();
     let status = match &mut program {
+        Some(program) if matches!(stop, Ok(None)) => program.ended().await,
         Some(program) => {
             program
                 .stop(signal.unwrap_or(Signal::TERM), &mut signals)

@@ -41,6 +41,9 @@ impl Program {
         for kind in PASSED_ON.into_iter().filter(|&kind| !is_ignored(kind)) {
             passed_on.push((kind, signal(SignalKind::from_raw(kind.as_raw()))?));
         }
+        // Adopt the program's orphans. If a container's first process reaps none, their group would never end.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
         let mut command = Command::new(name);
         command.args(arguments).process_group(0);
         // The terminal would suspend a program of another group that reads from it.
@@ -65,8 +68,8 @@ impl Program {
         }
     }
 
-    /// Sends `signal` and every later one of `signals`, until the program has ended. It may take as long as it needs:
-    /// the time limit is that of whatever supervises `register`.
+    /// Sends `signal` and every later one of `signals`, until the program has ended. Then it stops the rest of its
+    /// group, and waits for that or for another signal. The time limit is that of whatever supervises `register`.
     ///
     /// # Errors
     /// The system cannot tell how it ended.
@@ -75,9 +78,6 @@ impl Program {
         mut signal: Signal,
         signals: &mut StopSignals,
     ) -> Result<ExitStatus> {
-        if let Some(status) = self.running.status() {
-            return Ok(status);
-        }
         let status = loop {
             // A terminal would send Ctrl-C to the whole group.
             match signal == Signal::INT {
@@ -93,6 +93,10 @@ impl Program {
         };
         // A shell script ends without stopping the server that it has started.
         self.running.send_to_group(Signal::TERM);
+        tokio::select! {
+            () = self.running.group_ended() => {}
+            next = signals.next_signal() => self.running.send_to_group(next),
+        }
         status
     }
 }
@@ -108,7 +112,7 @@ async fn next(signals: &mut [(Signal, Signals)]) -> Signal {
 }
 
 /// Whether this process was started with the signal ignored, as by `nohup`. The program must inherit that.
-fn is_ignored(signal: Signal) -> bool {
+pub(super) fn is_ignored(signal: Signal) -> bool {
     let mut action = MaybeUninit::<libc::sigaction>::zeroed();
     // SAFETY: without a new action, `sigaction` only writes the current one. If it fails, zeros are a valid action.
     let action = unsafe {
