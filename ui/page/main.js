@@ -13,7 +13,7 @@ import { redraw, startDrawing } from "./dom/redraw.js";
 import { route } from "./dom/route.js";
 import { page } from "./views/page.js";
 import { handleShortcut } from "./views/shortcuts.js";
-import { closeDialog } from "./widgets/dialog.js";
+import { dismissDialog, hasDraft } from "./widgets/dialog.js";
 import { applyTheme } from "./widgets/theme.js";
 
 /** Ages and countdowns are shown in whole seconds. */
@@ -28,9 +28,12 @@ startDrawing(() => {
 });
 
 addEventListener("hashchange", ({ oldURL }) => {
-  closeDialog();
+  dismissDialog();
   if (subject(new URL(oldURL).hash) !== subject(location.hash)) scrollTo(0, 0);
   redraw();
+});
+addEventListener("beforeunload", (event) => {
+  if (hasDraft()) event.preventDefault();
 });
 addEventListener("keydown", handleShortcut);
 addEventListener("online", refresh);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { fromPrintable, fromText, printable, toText } from "../page/formats/bytes.js";
-import { diff } from "../page/formats/diff.js";
+import { diff, legible } from "../page/formats/diff.js";
 import { fromHex, toHex } from "../page/formats/hex.js";
 import { parseJson, parseObject } from "../page/formats/json.js";
 import { Metrics } from "../page/formats/prometheus.js";
@@ -61,6 +61,14 @@ test("what cannot be formatted without loss is not taken for JSON", () => {
   }
 });
 
+test("a document is not formatted if its indentation would be huge", () => {
+  const nested = (/** @type {string} */ inner) => new Value("k", "[".repeat(99) + inner + "]".repeat(99));
+  assert.equal(nested("0").bestFormat, "json");
+  for (const inner of [`${"0,".repeat(30_000)}0`, JSON.stringify({ a: "x\n".repeat(30_000) })]) {
+    assert.deepEqual(nested(inner).formats, ["text", "hex"]);
+  }
+});
+
 test("YAML quotes the strings that would mean something else", () => {
   const value = new Value("k", JSON.stringify({ a: ["no", "12", "x: y", "a b"], b: [{ c: 1, d: [] }], e: "1\n2\n" }));
   const lines = ["a:", '- "no"', '- "12"', '- "x: y"', "- a b", "b:", "- c: 1", "  d: []", "e: |", "  1", "  2"];
@@ -92,6 +100,18 @@ test("a difference has the changed lines and three lines around them", () => {
   ]) {
     const lines = diff([...before].join("\n"), [...after].join("\n"));
     assert.equal(lines.map(({ change, text }) => marks[change] + text).join(" "), expected);
+  }
+});
+
+test("a difference shows the first character that differs", () => {
+  const long = "x".repeat(500);
+  for (const [before, after, expected] of [
+    [`${long}a`, `${long}b${long}`, /^…x{40}a\|…x{40}bx+…$/],
+    [`1\n${long}a`, `2\n${long}b`, /^1\|…x+a\|2\|…x+b$/],
+    ["a\r\nb", "a\nb ", /^a\\x0d\|b\|a\|b\\x20$/],
+  ]) {
+    const lines = legible(diff(`${before}`, `${after}`), 10, 100);
+    assert.match(lines.map(({ text }) => text).join("|"), new RegExp(expected));
   }
 });
 

@@ -4,9 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { END, merged, prefixRange, within } from "../page/api/ranges.js";
-import { CONTENDERS, locksOf } from "../page/model/locks.js";
 import { registrations, servicesOf } from "../page/model/services.js";
 import { findings } from "../page/model/verdict.js";
+
+Object.assign(globalThis, { location: { pathname: "/ui/" } });
+const { CONTENDERS, lockOf, queuesOf } = await import("../page/model/locks.js");
 
 /** @import { Cluster, Member } from "../page/model/cluster.js" */
 /** @import { Kind } from "../page/model/mirror.js" */
@@ -51,12 +53,35 @@ test("the oldest keys of a queue hold it, as far as its kind allows", () => {
     ["two/c", 12, shared({ permits: 2 })],
     ["vote/a", 10, "10.0.0.1:80"],
   ]);
-  const listed = locksOf(contenders).map(({ name, type, holders, waiters }) => {
+  const listed = queuesOf(contenders).map(([name, queue]) => {
+    const { type, holders, waiters } = lockOf(name, queue, []);
     const [held, waiting] = [holders, waiters].map((clients) => clients.map(({ entry }) => entry.createRevision));
     return `${type} ${name}: ${held} | ${waiting}`;
   });
   const expected = ["Lock lock: 1 | 2", "Reader-writer lock rw: 4,5 | 6,7", "Semaphore of 2 two: 8,9 | 10"];
   assert.deepEqual(listed, [...expected, "Election vote: 11 | "]);
+});
+
+test("a client waits for every older key below the name of its lock", () => {
+  const keys = decoded({ mayBe: () => true, decode: (entry) => entry }, [
+    ["lock/note", 0],
+    ["locked", 0],
+    ["lock/inner/c", 12],
+    ["lock/d", 13],
+    ["lock/a", 10],
+    ["lock/b", 11],
+    ["lock/later", 0],
+  ]);
+  // The client with the lease 13 has left since the oldest keys were read.
+  const queue = keys.slice(4, 6).flatMap((entry) => CONTENDERS.decode(entry) ?? []);
+  const { holders, waiters, obstacles } = lockOf("lock", queue, keys);
+  const names = (/** @type {typeof keys} */ entries) => entries.map(({ key }) => key).join();
+  assert.deepEqual(holders, []);
+  assert.equal(names(obstacles), "lock/note,lock/inner/c");
+  assert.deepEqual(
+    waiters.map(({ blockers }) => names(blockers)),
+    ["lock/inner/c", "lock/a"],
+  );
 });
 
 test("an address counts once, and fails only without a healthy registration", () => {

@@ -4,8 +4,14 @@ import { session } from "./session.js";
 
 /** @import { Answers, Context } from "./wire.d.ts" */
 
-/** The longest wait for an answer. A server gives up on a write after seven seconds. */
-const TIMEOUT_MS = 15_000;
+/** The longest wait for an answer, unless the context has a limit. A server gives up on a write after seven seconds. */
+let timeoutMs = 15_000;
+
+/** The page waits this much longer than `keystead ui`, whose error names the cause. */
+const TIMEOUT_MARGIN_MS = 1000;
+
+/** The message of all calls once the secret in the page's address is no longer valid. */
+export const LINK_EXPIRED = "keystead ui was restarted, so open the new link that it printed";
 
 /** The largest answer that the page reads. */
 const MAX_ANSWER_BYTES = 32 * 1024 * 1024;
@@ -84,9 +90,14 @@ export function authorization(token) {
   return token ? { authorization: token } : {};
 }
 
-/** @param {AbortSignal} signal */
+/**
+ * Later calls have the time limit of the context.
+ * @param {AbortSignal} signal
+ */
 export async function readContext(signal) {
-  return /** @type {Context} */ (parse(await fetchText("context.json", signal)));
+  const context = /** @type {Context} */ (parse(await fetchText("context.json", signal)));
+  if (context.timeout_ms) timeoutMs = Math.min(context.timeout_ms + TIMEOUT_MARGIN_MS, Number.MAX_SAFE_INTEGER);
+  return context;
 }
 
 /** @param {object} request */
@@ -117,7 +128,7 @@ export async function callEach(items, read) {
  * @param {RequestInit} [init]
  */
 export async function fetchText(url, signal, init) {
-  const limited = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])]);
+  const limited = AbortSignal.any([AbortSignal.timeout(timeoutMs), ...(signal ? [signal] : [])]);
   try {
     const response = await fetch(url, { ...init, signal: limited });
     const text = await readBody(response);
@@ -158,6 +169,7 @@ function refusal(status, body) {
       "this member takes no client certificates from browsers; run `keystead ui` instead",
     );
   }
+  if (body.startsWith("Open the link that keystead ui printed")) return new CallError("unavailable", LINK_EXPIRED);
   const told = body.startsWith("{") ? /** @type {{ message?: string }} */ (parse(body)).message : undefined;
   const message = told?.replace(/^etcdserver: (mvcc: )?/, "") ?? `the server answered with HTTP status ${status}`;
   if (/user name is empty|invalid auth token|revision of auth store is old/.test(message)) {
@@ -165,7 +177,8 @@ function refusal(status, body) {
   }
   if (message.includes("has been compacted")) return new CallError("compacted", message);
   if (message.includes("larger than max")) return new CallError("too large", message);
-  if (status === 403) return new CallError("denied", message);
+  // Without a message, the refusal comes from a guard or a proxy, and not from the user's roles.
+  if (status === 403 && told) return new CallError("denied", message);
   // After a cancellation (499), a timeout or an error of the server, a write may have been applied.
   return new CallError(status >= 499 || status === 408 ? "unavailable" : "refused", message);
 }

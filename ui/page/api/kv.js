@@ -72,6 +72,18 @@ export async function readKeys(keys, signal) {
 }
 
 /**
+ * Reads the keys that were created first in each range, without their values.
+ * @param {Range[]} ranges
+ * @param {number} limit
+ * @param {AbortSignal} signal
+ */
+export async function readOldest(ranges, limit, signal) {
+  const options = { limit, keys_only: true, sort_target: "CREATE", sort_order: "ASCEND" };
+  const { answers } = await readMany(ranges, options, signal);
+  return answers.flatMap((answer) => (answer.kvs ?? []).map(decodeKeyValue));
+}
+
+/**
  * Counts the keys of each range.
  * @param {Range[]} ranges
  * @param {AbortSignal} [signal]
@@ -119,9 +131,18 @@ export function putIfUnchanged(key, value, shown) {
   return changeKey(key, shown?.modRevision ?? 0n, { request_put: put });
 }
 
-/** @param {KeyValue} shown */
-export function deleteIfUnchanged({ key, modRevision }) {
-  return changeKey(key, modRevision, { request_delete_range: { key: btoa(key) } });
+/**
+ * @param {KeyValue} shown
+ * @param {KeyValue[]} required Other keys that must not have been deleted.
+ */
+export function deleteIfUnchanged({ key, modRevision }, required) {
+  const exist = required.map((it) => ({
+    key: btoa(it.key),
+    target: "CREATE",
+    result: "EQUAL",
+    create_revision: it.createRevision,
+  }));
+  return changeKey(key, modRevision, { request_delete_range: { key: btoa(key) } }, exist);
 }
 
 /**
@@ -141,11 +162,12 @@ export async function deleteRangeIfUnchanged(range, revision) {
  * @param {Bytes} key
  * @param {bigint} modRevision
  * @param {object} change
+ * @param {object[]} conditions Further comparisons.
  * @returns {Promise<Outcome>}
  */
-async function changeKey(key, modRevision, change) {
+async function changeKey(key, modRevision, change, conditions = []) {
   const answer = await call("kv/txn", {
-    compare: [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: modRevision }],
+    compare: [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: modRevision }, ...conditions],
     success: [change],
     failure: [{ request_range: { key: btoa(key) } }],
   });

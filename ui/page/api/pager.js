@@ -3,6 +3,7 @@
 // etcd counts the whole rest of a range for each page, which makes a long scan quadratic. So after a slow page the
 // pager asks only for the keys that share some bytes with its position, and widens this window when it runs dry.
 
+import { sharedLength } from "../formats/bytes.js";
 import { failedAs } from "./gateway.js";
 import { readRange } from "./kv.js";
 import { END, prefixRange, within } from "./ranges.js";
@@ -100,14 +101,4 @@ export class Pager {
     const fitting = Math.ceil((entries.length * PAGE_BYTES) / bytes);
     this.#limit = Math.min(fitting, this.#limit * 4, this.#keysOnly ? MAX_PAGE_KEYS : MAX_PAGE_VALUES);
   }
-}
-
-/**
- * @param {Bytes} a
- * @param {Bytes} b
- */
-function sharedLength(a, b) {
-  let length = 0;
-  while (length < a.length && a[length] === b[length]) length++;
-  return length;
 }

@@ -75,7 +75,9 @@ export interface Context {
   /** Whether it passes writes on. */
   changes: boolean;
   /** The credentials that the command adds to calls without a token. */
-  lent: { by: "password" | "certificate"; user?: string } | null;
+  lent: { by: "password" | "certificate"; user: string | null } | null;
+  /** The time limit of a call, if the user chooses it. */
+  timeout_ms: number | null;
   /** The other members that the content security policy lets the page call. */
   origins?: string[];
 }

@@ -58,6 +58,17 @@ export function fromPrintable(text) {
 }
 
 /** @param {Bytes} bytes */
-function escaped(bytes) {
+export function escaped(bytes) {
   return Array.from(bytes, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`).join("");
+}
+
+/**
+ * The length of the beginning that two strings have in common.
+ * @param {string} a
+ * @param {string} b
+ */
+export function sharedLength(a, b) {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return length;
 }

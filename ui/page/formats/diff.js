@@ -1,5 +1,7 @@
 // Compares two texts line by line.
 
+import { escaped, fromText, sharedLength } from "./bytes.js";
+
 /** @typedef {{ change: "same" | "added" | "removed" | "skipped", text: string }} DiffLine */
 
 /** The unchanged lines that are kept before and after a change. */
@@ -7,6 +9,12 @@ const CONTEXT_LINES = 3;
 
 /** The largest table of the comparison: 8 MB. Beyond it, all lines between the first and the last change differ. */
 const MAX_CELLS = 4_000_000;
+
+/** The characters that are kept before the first difference in a line that is cut. */
+const CONTEXT_CHARACTERS = 40;
+
+/** Control characters other than the tab, and blanks at the end of a line. */
+const UNSEEN = /[^\P{Cc}\t]|[\p{Cf}\p{Zl}\p{Zp}]|[ \t]$/gu;
 
 /**
  * The changed lines with their context. One line that is `skipped` stands for each run of other lines.
@@ -26,6 +34,36 @@ export function diff(before, after) {
     ...align(old.slice(head, old.length - tail), fresh.slice(head, fresh.length - tail)),
     ...marked("same", old.slice(old.length - tail)),
   ]);
+}
+
+/**
+ * Makes each change visible: a line is cut to `width` around its first difference, and unseen characters are escaped.
+ * @param {DiffLine[]} lines
+ * @param {number} count How many lines are wanted.
+ * @param {number} width
+ * @returns {DiffLine[]}
+ */
+export function legible(lines, count, width) {
+  return lines.slice(0, count).map(({ change, text }, index) => {
+    const isChanged = change === "added" || change === "removed";
+    const first = isChanged && text.length > width ? sharedLength(text, counterpart(lines, index)) : 0;
+    const start = Math.max(0, first - CONTEXT_CHARACTERS);
+    const cut = `${start > 0 ? "…" : ""}${text.slice(start, start + width)}${start + width < text.length ? "…" : ""}`;
+    return { change, text: isChanged ? cut.replace(UNSEEN, (unseen) => escaped(fromText(unseen))) : cut };
+  });
+}
+
+/**
+ * In a run of changes, the first added line replaces the first removed one, and so on.
+ * @param {DiffLine[]} lines
+ * @param {number} index
+ */
+function counterpart(lines, index) {
+  const start = lines.findLastIndex(({ change }, at) => at < index && change === "same") + 1;
+  const end = lines.findIndex(({ change }, at) => at > index && change === "same");
+  const own = lines[index]?.change;
+  const place = lines.slice(start, index).filter(({ change }) => change === own).length;
+  return lines.slice(start, end < 0 ? undefined : end).filter(({ change }) => change !== own)[place]?.text ?? "";
 }
 
 /** @param {string} text */

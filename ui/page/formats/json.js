@@ -8,6 +8,9 @@ import { toText } from "./bytes.js";
 /** Deeper documents are shown as text, so that no recursion exhausts the stack. */
 const MAX_DEPTH = 100;
 
+/** The most levels of indentation in all lines together. Without it, formatting could make a value 100 times larger. */
+const MAX_INDENTATION = 2_000_000;
+
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]|[^\s,:[\]{}"]+/g;
 
 /** A number, with the digits that were written. */
@@ -49,7 +52,7 @@ export class JsonObject extends Map {
 }
 
 /**
- * Returns undefined if the text is not JSON, is nested too deeply or names a field twice.
+ * Returns undefined if the text is not JSON, is nested too deeply for its size, or names a field twice.
  * @param {string} text
  * @returns {Json | undefined}
  */
@@ -58,8 +61,15 @@ export function parseJson(text) {
     // The browser checks the grammar, so `read` can ignore commas and colons.
     JSON.parse(text);
     const tokens = text.matchAll(TOKEN);
-    const next = () => tokens.next().value?.[0] ?? "";
-    return read(next(), next, 0);
+    let indentation = 0;
+    const next = (/** @type {number} */ depth) => {
+      const token = tokens.next().value?.[0] ?? "";
+      // YAML indents each line of a string.
+      indentation += depth * (token.includes("\\n") ? token.split("\\n").length : 1);
+      if (indentation > MAX_INDENTATION) throw new RangeError("the formatted document would be too large");
+      return token;
+    };
+    return read(next(0), next, 0);
   } catch {
     return undefined;
   }
@@ -76,7 +86,7 @@ export function parseObject(value) {
 
 /**
  * @param {string} token
- * @param {() => string} next
+ * @param {(depth: number) => string} next
  * @param {number} depth
  * @returns {Json}
  */
@@ -84,15 +94,15 @@ function read(token, next, depth) {
   if (depth > MAX_DEPTH) throw new RangeError("the document is nested too deeply");
   if (token === "[") {
     const items = [];
-    for (let item = next(); item !== "]"; item = next()) items.push(read(item, next, depth + 1));
+    for (let item = next(depth); item !== "]"; item = next(depth)) items.push(read(item, next, depth + 1));
     return items;
   }
   if (token === "{") {
     const fields = new JsonObject();
-    for (let quoted = next(); quoted !== "}"; quoted = next()) {
+    for (let quoted = next(depth); quoted !== "}"; quoted = next(depth)) {
       const name = String(JSON.parse(quoted));
       if (fields.has(name)) throw new SyntaxError("a field occurs twice");
-      fields.set(name, read(next(), next, depth + 1));
+      fields.set(name, read(next(depth), next, depth + 1));
     }
     return fields;
   }

@@ -10,34 +10,40 @@ const KEYWORD = /^(?:true|false|null|yes|no|on|off|y|n)$/i;
 
 /** @param {Json} json */
 export function formatYaml(json) {
-  return (block(json) ?? [scalar(json)]).join("\n");
+  return lines(json, "", "").join("\n");
 }
 
 /**
- * The lines of a list or a mapping. Undefined for what fits on the line of its name.
  * @param {Json} json
- * @returns {string[] | undefined}
+ * @param {string} start Begins the first line.
+ * @param {string} indent Begins the others.
+ * @returns {string[]}
  */
-function block(json) {
+function lines(json, start, indent) {
+  const before = (/** @type {number} */ index) => (index ? indent : start);
   if (Array.isArray(json) && json.length > 0) {
-    return json.flatMap((item) => (block(item) ?? [scalar(item)]).map((line, index) => (index ? "  " : "- ") + line));
+    return json.flatMap((item, index) => lines(item, `${before(index)}- `, `${indent}  `));
   }
-  if (json instanceof JsonObject && json.size > 0) return [...json].flatMap(([name, value]) => field(name, value));
-  return undefined;
+  if (json instanceof JsonObject && json.size > 0) {
+    return [...json].flatMap(([name, value], index) => field(`${before(index)}${scalar(name)}:`, value, indent));
+  }
+  return [start + scalar(json)];
 }
 
 /**
- * @param {string} name
+ * @param {string} head The field's line up to its colon.
  * @param {Json} value
+ * @param {string} indent
  */
-function field(name, value) {
-  const indented = (/** @type {string[]} */ lines) => lines.map((line) => `  ${line}`);
+function field(head, value, indent) {
+  const inner = `${indent}  `;
   if (typeof value === "string" && isLiteral(value)) {
-    return [`${scalar(name)}: ${value.endsWith("\n") ? "|" : "|-"}`, ...indented(value.replace(/\n$/, "").split("\n"))];
+    const text = value.replace(/\n$/, "").split("\n");
+    return [`${head} ${value.endsWith("\n") ? "|" : "|-"}`, ...text.map((line) => inner + line)];
   }
-  const lines = block(value);
-  if (!lines) return [`${scalar(name)}: ${scalar(value)}`];
-  return [`${scalar(name)}:`, ...(Array.isArray(value) ? lines : indented(lines))];
+  if (Array.isArray(value) && value.length > 0) return [head, ...lines(value, indent, indent)];
+  if (value instanceof JsonObject && value.size > 0) return [head, ...lines(value, inner, inner)];
+  return [`${head} ${scalar(value)}`];
 }
 
 /**

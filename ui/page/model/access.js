@@ -12,7 +12,7 @@ import { session } from "../api/session.js";
 /**
  * @typedef {object} Access
  * @property {Context} context
- * @property {string | undefined} user Unknown if a certificate names the user.
+ * @property {string | undefined} user Unknown without a login or lent credentials.
  * @property {Range[]} readable
  * @property {boolean} isLimited Whether the server refuses some keys.
  */
@@ -28,7 +28,7 @@ export const accessSource = {
       previous?.context ?? readContext(signal),
       checkReadable(ALL_KEYS, signal).catch(ignore("denied")),
     ]);
-    const user = session.login?.user ?? context.lent?.user;
+    const user = session.login?.user ?? context.lent?.user ?? undefined;
     const readable = readsAll || user === undefined ? [ALL_KEYS] : await readableBy(user, signal);
     return { context, user, readable, isLimited: !readsAll };
   },

@@ -1,6 +1,7 @@
-// Locks, semaphores and elections, from the keys of their queues. The rules are those of `client/src/lock/list.rs`.
+// Locks, semaphores and elections, from the keys of their queues. The rules are those of `client/src/lock/`.
 
-import { ascending } from "../api/ranges.js";
+import { readOldest } from "../api/kv.js";
+import { ascending, prefixRange, within } from "../api/ranges.js";
 import { printable } from "../formats/bytes.js";
 import { parseObject } from "../formats/json.js";
 import { hexId } from "../formats/units.js";
@@ -8,6 +9,8 @@ import { groupBy } from "./group.js";
 import { decodeProcess } from "./process.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
+/** @import { Range } from "../api/ranges.js" */
+/** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
 /** @import { Kind } from "./mirror.js" */
 /** @import { Process } from "./process.js" */
@@ -20,9 +23,20 @@ import { decodeProcess } from "./process.js";
  * @property {Process | undefined} process
  * @property {string} proposal The value of a candidate in an election.
  */
-/** @typedef {{ name: Bytes, type: string, holders: Contender[], waiters: Contender[] }} Lock */
+/**
+ * @typedef {object} Lock
+ * @property {Bytes} name
+ * @property {string} type
+ * @property {Contender[]} holders
+ * @property {(Contender & { blockers: KeyValue[] })[]} waiters Each waits at least as long as its blockers all exist.
+ * @property {KeyValue[]} obstacles The keys ahead of a waiter that belong to no client of this lock.
+ */
 
 const MAX_PROPOSAL_BYTES = 200;
+
+/** How many keys of each lock are searched for obstacles, and how often. */
+const OLDEST_KEYS = 32;
+const POLL_MS = 2000;
 
 /** The keys of Go's `recipes.RWMutex`, which end with a time. */
 const GO_READER_OR_WRITER = /\/(read|write)\/\d+$/;
@@ -61,30 +75,64 @@ function isNamedByLease(key, lease) {
 }
 
 /**
- * @param {Iterable<Contender>} contenders
- * @returns {Lock[]}
+ * The oldest keys below the names of locks. A client waits for any older key there, whoever wrote it.
+ * @param {Range[]} readable
+ * @param {Bytes[]} names
+ * @returns {Source<KeyValue[]>}
  */
-export function locksOf(contenders) {
-  const queues = groupBy(contenders, ({ name }) => name);
-  return [...queues].map(([name, queue]) => lockOf(name, queue)).sort((a, b) => ascending(a.name, b.name));
+export function oldestKeysSource(readable, names) {
+  const ranges = names.flatMap((name) => within(readable, prefixRange(`${name}/`)));
+  return { load: ({ signal }) => readOldest(ranges, OLDEST_KEYS, signal), outdated: POLL_MS };
+}
+
+/**
+ * The contenders of each lock, in the order of the names.
+ * @param {Iterable<Contender>} contenders
+ */
+export function queuesOf(contenders) {
+  return [...groupBy(contenders, ({ name }) => name)].sort(([a], [b]) => ascending(a, b));
 }
 
 /**
  * @param {Bytes} name
  * @param {Contender[]} queue
+ * @param {KeyValue[]} oldestKeys Of this lock and others.
  */
-function lockOf(name, queue) {
+export function lockOf(name, queue, oldestKeys) {
   queue.sort((a, b) => ascending(a.entry.createRevision, b.entry.createRevision));
+  const foreign = new Map(oldestKeys.filter((entry) => isForeign(name, entry)).map((entry) => [entry.key, entry]));
+  const contenders = new Map(queue.map((contender) => [contender.entry, contender]));
+  const entries = [...contenders.keys(), ...foreign.values()].sort((a, b) =>
+    ascending(a.createRevision, b.createRevision),
+  );
   /** @type {Lock} */
-  const lock = { name, type: typeOf(queue), holders: [], waiters: [] };
-  let hasWriter = false;
-  for (const [older, contender] of queue.entries()) {
-    const { sharing } = contender;
-    const holds = sharing === "read" ? !hasWriter : older < (typeof sharing === "number" ? sharing : 1);
-    hasWriter ||= sharing === "write";
-    (holds ? lock.holders : lock.waiters).push(contender);
+  const lock = { name, type: typeOf(queue), holders: [], waiters: [], obstacles: [] };
+  /** @type {{ all: KeyValue[], writers: KeyValue[] }} */
+  const older = { all: [], writers: [] };
+  for (const entry of entries) {
+    const contender = contenders.get(entry);
+    if (contender) {
+      const rivals = contender.sharing === "read" ? older.writers : older.all;
+      const permits = typeof contender.sharing === "number" ? contender.sharing : 1;
+      if (rivals.length < permits) lock.holders.push(contender);
+      else lock.waiters.push({ ...contender, blockers: rivals.slice(-permits) });
+    }
+    older.all.push(entry);
+    if (entry.key.startsWith(`${name}/write/`)) older.writers.push(entry);
   }
+  const lastWaiter = lock.waiters.at(-1)?.entry.createRevision ?? 0n;
+  lock.obstacles = [...foreign.values()].filter(({ createRevision }) => createRevision < lastWaiter);
   return lock;
+}
+
+/**
+ * Whether a key lies below the name of a lock, but belongs to none of its clients.
+ * @param {Bytes} name
+ * @param {KeyValue} entry
+ */
+function isForeign(name, { key, lease }) {
+  if (!key.startsWith(`${name}/`)) return false;
+  return !(CONTENDERS.mayBe(key, lease) && /^\/(read\/|write\/)?[^/]*$/.test(key.slice(name.length)));
 }
 
 /** @param {Contender[]} queue */

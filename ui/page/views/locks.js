@@ -4,16 +4,17 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { bytesParameter } from "../dom/route.js";
 import { printable } from "../formats/bytes.js";
-import { CONTENDERS, locksOf } from "../model/locks.js";
+import { CONTENDERS, lockOf, oldestKeysSource, queuesOf } from "../model/locks.js";
 import { mirrorSource } from "../model/mirror.js";
 import { changeButton, changesAllowed } from "../widgets/changes.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
-import { firstOf, mirrored } from "../widgets/mirrored.js";
-import { badge, empty } from "../widgets/notice.js";
+import { firstOf, mirrored, SHOWN } from "../widgets/mirrored.js";
+import { badge, empty, loaded, notice } from "../widgets/notice.js";
 import { table } from "../widgets/table.js";
 import { confirmKeyDeletion } from "./keys/deletion.js";
 
+/** @import { KeyValue } from "../api/kv.js" */
 /** @import { Access } from "../model/access.js" */
 /** @import { Contender, Lock } from "../model/locks.js" */
 
@@ -24,8 +25,13 @@ export function locksView({ readable }) {
   return [
     heading("Locks and elections", "Who holds each one, and who is next.", searchField("prefix", "Filter by prefix")),
     mirrored(live, ({ entries }) => {
-      const locks = locksOf(entries.values());
-      if (locks.length > 0) return firstOf(locks, "lock", (shown) => shown.map(card));
+      const queues = queuesOf(entries.values());
+      if (queues.length > 0) {
+        const names = queues.slice(0, SHOWN).map(([name]) => name);
+        return loaded(follow(`oldest keys ${prefix}`, oldestKeysSource(readable, names)), (oldest) =>
+          firstOf(queues, "lock", (shown) => shown.map(([name, queue]) => card(lockOf(name, queue, oldest)))),
+        );
+      }
       const title = prefix ? "No lock with this prefix is held" : "No lock is held";
       return empty(
         "lock",
@@ -38,10 +44,10 @@ export function locksView({ readable }) {
 }
 
 /** @param {Lock} lock */
-function card({ name, type, holders, waiters }) {
+function card({ name, type, holders, waiters, obstacles }) {
   const holds = type === "Election" ? "Leader" : "Holder";
   const queue = [
-    ...holders.map((holder) => ({ ...holder, place: 0 })),
+    ...holders.map((holder) => ({ ...holder, place: 0, blockers: [] })),
     ...waiters.map((waiter, index) => ({ ...waiter, place: index + 1 })),
   ];
   const title = printable(name);
@@ -53,6 +59,14 @@ function card({ name, type, holders, waiters }) {
       h("h2.name", title),
       badge("neutral", type),
       h("p.muted", waiters.length > 0 && `${waiters.length} waiting`),
+    ),
+    obstacles.map(({ key }) =>
+      notice(
+        "warning",
+        "The key ",
+        keyLink(key, printable(key)),
+        " belongs to no client of this lock, but younger clients wait for it.",
+      ),
     ),
     firstOf(queue, "client", (shown) =>
       table(`Queue of ${title}`, shown, ({ entry }) => entry.key, [
@@ -67,7 +81,7 @@ function card({ name, type, holders, waiters }) {
         changesAllowed() && {
           title: "Action",
           type: "action",
-          cell: (contender) => removeButton(contender, contender.place),
+          cell: ({ entry, blockers }) => removeButton(entry, blockers),
         },
       ]),
     ),
@@ -85,12 +99,15 @@ function client({ process, proposal, sharing }) {
 }
 
 /**
- * @param {Contender} contender
- * @param {number} place 0 for a holder.
+ * @param {KeyValue} entry
+ * @param {KeyValue[]} blockers None for a holder.
  */
-function removeButton({ entry }, place) {
-  const effect = place
+function removeButton(entry, blockers) {
+  const waits = blockers.length > 0;
+  const effect = waits
     ? "The client loses its place in the queue."
     : "The next client gets its turn at once. The holder may go on working until it notices.";
-  return changeButton(place ? "Remove" : "Release", () => confirmKeyDeletion(entry, effect), { isDangerous: true });
+  return changeButton(waits ? "Remove" : "Release", () => confirmKeyDeletion(entry, effect, blockers), {
+    isDangerous: true,
+  });
 }

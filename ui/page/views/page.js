@@ -1,6 +1,6 @@
 // The frame around the views: navigation, the switch for changes, and the banner about the connection.
 
-import { failedAs } from "../api/gateway.js";
+import { failedAs, LINK_EXPIRED } from "../api/gateway.js";
 import { session } from "../api/session.js";
 import { h } from "../dom/element.js";
 import { follow, refresh } from "../dom/live.js";
@@ -77,11 +77,12 @@ function navigation(current) {
  * @param {Live<Status>} status
  */
 function settings(access, status) {
-  const [tone, state] = failedAs(status.error, "unavailable")
-    ? ["bad", "Offline"]
-    : (status.value ?? status.error)
-      ? ["good", "Live"]
-      : ["neutral", "Connecting"];
+  const [tone, state] =
+    status.error && !failedAs(status.error, "denied")
+      ? ["bad", "Offline"]
+      : (status.value ?? status.error)
+        ? ["good", "Live"]
+        : ["neutral", "Connecting"];
   return h(
     "div.settings",
     access && changesSwitch(access.context),
@@ -117,7 +118,8 @@ function banner({ value, error }, view) {
     message = notice(
       "bad",
       h("strong", "Connection lost"),
-      `: ${error.message}. What you see may be out of date. Reconnecting…`,
+      `: ${error.message}. What you see may be out of date.`,
+      error.message !== LINK_EXPIRED && " Reconnecting…",
     );
   } else if (value && view !== "cluster") {
     if (value.leader === 0n)

@@ -1,7 +1,7 @@
 // Shows a value with colours and line numbers, or the difference between two values.
 
 import { h } from "../dom/element.js";
-import { diff } from "../formats/diff.js";
+import { diff, legible } from "../formats/diff.js";
 import { Value } from "../formats/value.js";
 
 /** @import { Content, Markup } from "../dom/element.js" */
@@ -10,7 +10,7 @@ import { Value } from "../formats/value.js";
 /** @typedef {{ key: Bytes, value: Bytes }} Entry */
 
 /** More would make the page slow. A history has many differences, so each of them gets less. */
-const SHOWN = { valueLines: 3000, diffLines: 200, characters: 200_000 };
+const SHOWN = { valueLines: 3000, diffLines: 200, diffWidth: 1000, characters: 200_000 };
 
 const QUOTED = /"[^"\\]*(?:\\.[^"\\]*)*"/.source;
 const TOKEN = new RegExp(
@@ -68,10 +68,9 @@ export function differenceBlock(before, after) {
     const format = old?.as(fresh.bestFormat) === fresh.as(fresh.bestFormat) ? "text" : fresh.bestFormat;
     const lines = diff(old?.as(format) ?? "", fresh.as(format));
     if (lines.length === 0) return h("p.footnote", "The value is empty.");
-    const shown = lines.slice(0, SHOWN.diffLines).map(({ change, text }) => {
+    const shown = legible(lines, SHOWN.diffLines, SHOWN.diffWidth).map(({ change, text }) => {
       const tag = { same: "span", skipped: "span", added: "ins", removed: "del" }[change];
-      const cut = text.length > MAX_COLOURED_CHARACTERS ? `${text.slice(0, MAX_COLOURED_CHARACTERS)}…` : text;
-      return h(`${tag}.line.${change}`, coloured(cut, format), "\n");
+      return h(`${tag}.line.${change}`, coloured(text, format), "\n");
     });
     return h(
       "div",

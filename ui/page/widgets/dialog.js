@@ -11,6 +11,7 @@ import { announce, notice } from "./notice.js";
  * @typedef {object} Form
  * @property {string} title
  * @property {Content} body
+ * @property {boolean} [hasDraft] Whether closing the dialog would lose what the user has typed.
  * @property {Action} [action] Without one, the dialog can only be closed.
  */
 /**
@@ -20,7 +21,14 @@ import { announce, notice } from "./notice.js";
  * @property {boolean} [isDisabled]
  * @property {() => Promise<string | undefined>} run Returns a confirmation, or undefined to keep the dialog open.
  */
-/** @typedef {{ draw: () => Form, isBusy: boolean, error?: string | undefined, element?: HTMLDialogElement }} Dialog */
+/**
+ * @typedef {object} Dialog
+ * @property {() => Form} draw
+ * @property {boolean} isBusy
+ * @property {boolean} [asksToDiscard]
+ * @property {string | undefined} [error]
+ * @property {HTMLDialogElement} [element]
+ */
 
 /** @type {Dialog | undefined} */
 let current;
@@ -31,7 +39,17 @@ export function openDialog(draw) {
   redraw();
 }
 
-export function closeDialog() {
+export function hasDraft() {
+  return current?.draw().hasDraft ?? false;
+}
+
+/** Closes the dialog, or asks first if it has a draft. */
+export function dismissDialog() {
+  if (current && hasDraft()) current.asksToDiscard = true;
+  else closeDialog();
+}
+
+function closeDialog() {
   // Closing the element, unlike removing it, gives the focus back to the button that opened it.
   current?.element?.close();
   current = undefined;
@@ -40,7 +58,7 @@ export function closeDialog() {
 export function dialog() {
   const open = current;
   if (!open) return undefined;
-  const { title, body, action } = open.draw();
+  const { title, body, action, hasDraft } = open.draw();
   const mounted = (/** @type {HTMLElement} */ element) => {
     open.element = /** @type {HTMLDialogElement} */ (element);
     open.element.showModal();
@@ -52,6 +70,16 @@ export function dialog() {
   const onclose = () => {
     if (current === open) current = undefined;
   };
+  const oncancel = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    dismissDialog();
+  };
+  // Browsers let a page refuse only the first of several cancellations in a row, so the key is handled as well.
+  const onkeydown = (/** @type {KeyboardEvent} */ event) => {
+    if (event.key === "Escape" && !event.isComposing) oncancel(event);
+  };
+  const asks = open.asksToDiscard && hasDraft;
+  const close = asks ? "Discard" : action ? "Cancel" : "Close";
   const confirm =
     action &&
     h(
@@ -61,14 +89,15 @@ export function dialog() {
     );
   return h(
     "dialog",
-    { mounted, onclose, "aria-labelledby": "dialog-title" },
+    { mounted, onclose, oncancel, onkeydown, "aria-labelledby": "dialog-title" },
     h(
       "form",
       { onsubmit, onkeydown: ignoreRepeat },
       h("h2", { id: "dialog-title" }, title),
       body,
       open.error && notice("bad", open.error),
-      h("div.actions", h("button", { type: "button", onclick: closeDialog }, action ? "Cancel" : "Close"), confirm),
+      asks && notice("bad", "Your changes are not saved. Discard them?"),
+      h("div.actions", h("button", { type: "button", onclick: closeDialog }, close), confirm),
     ),
   );
 }

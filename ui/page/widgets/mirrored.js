@@ -11,7 +11,7 @@ import { bar } from "./table.js";
 /** @import { Mirror } from "../model/mirror.js" */
 
 /** The most cards of a view, and the most rows of a card. */
-const SHOWN = 100;
+export const SHOWN = 100;
 
 /**
  * @template T

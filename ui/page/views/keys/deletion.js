@@ -15,19 +15,24 @@ import { notice } from "../../widgets/notice.js";
 /**
  * @param {KeyValue} shown
  * @param {string} [effect] What follows from the deletion.
+ * @param {KeyValue[]} blockers For a waiting client, the keys behind which it must still be waiting.
  */
-export function confirmKeyDeletion(shown, effect) {
+export function confirmKeyDeletion(shown, effect, blockers = []) {
   const name = printable(shown.key);
   /** @type {{ current: KeyValue | undefined } | undefined} */
   let conflict;
   const run = async () => {
-    const { applied, current } = await deleteIfUnchanged(shown);
+    const { applied, current } = await deleteIfUnchanged(shown, blockers);
     if (applied) return `Deleted ${name}.`;
     conflict = { current };
     return undefined;
   };
   openDialog(() => {
     const title = "Delete a key";
+    if (conflict?.current?.modRevision === shown.modRevision) {
+      const why = " The queue has moved, so this client may hold the lock now.";
+      return { title, body: notice("bad", h("strong", "Nothing was deleted."), why) };
+    }
     if (conflict) {
       const what = conflict.current
         ? `has written ${name} at revision ${conflict.current.modRevision}`
@@ -60,8 +65,10 @@ export function confirmPrefixDeletion(prefix) {
   openDialog(() => {
     const title = "Delete a prefix";
     if (!counted) return { title, body: h("p.loading", "Counting the keys…") };
-    if (counted instanceof Error)
-      return { title, body: notice("bad", `The keys could not be counted: ${counted.message}.`) };
+    if (counted instanceof Error) {
+      const body = notice("bad", `The keys could not be counted: ${counted.message}.`);
+      return { title, body, action: { label: "Count again", run: () => recount().then(() => undefined) } };
+    }
     const { total, revision } = counted;
     const keys = count(total, "key");
     const run = async () => {

@@ -1,50 +1,18 @@
 // The dialogs that write a key. A write applies only to the revision that the dialog shows. If the key has changed,
 // the dialog shows the new value, and the user decides again.
 
-import { putIfUnchanged } from "../../api/kv.js";
 import { h } from "../../dom/element.js";
 import { href } from "../../dom/route.js";
 import { fromPrintable, fromText, printable, toText } from "../../formats/bytes.js";
 import { fromHex, toHex } from "../../formats/hex.js";
 import { parseJson, parseObject } from "../../formats/json.js";
+import { Write } from "../../model/write.js";
 import { differenceBlock } from "../../widgets/code.js";
 import { openDialog } from "../../widgets/dialog.js";
 import { notice } from "../../widgets/notice.js";
 
 /** @import { KeyValue } from "../../api/kv.js" */
 /** @import { Bytes } from "../../formats/bytes.js" */
-
-/** A write, and the version of the key that it replaces. */
-class Write {
-  hasConflict = false;
-
-  /** @param {KeyValue | undefined} base */
-  constructor(base) {
-    this.base = base;
-  }
-
-  /**
-   * Returns whether it was applied.
-   * @param {Bytes} key
-   * @param {Bytes} value
-   */
-  async apply(key, value) {
-    const { applied, current } = await putIfUnchanged(key, value, this.base);
-    if (!applied) [this.base, this.hasConflict] = [current, true];
-    return applied;
-  }
-
-  /** @param {string} usual */
-  action(usual) {
-    if (!this.hasConflict) return { label: usual };
-    return { label: this.base ? `Overwrite revision ${this.base.modRevision}` : "Create it again", isDangerous: true };
-  }
-
-  conflictNotice() {
-    const what = this.base ? `has written this key at revision ${this.base.modRevision}` : "has deleted this key";
-    return this.hasConflict && notice("bad", h("strong", "Not saved."), ` Someone else ${what}.`);
-  }
-}
 
 /** A value while it is being typed, as text or as hexadecimal digits. */
 class Draft {
@@ -105,6 +73,7 @@ export function openEditor(key, shown) {
     const literal = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
     return {
       title: shown ? `Edit ${name}` : "New key",
+      hasDraft: value !== (shown?.value ?? "") || name !== printable(key),
       body: [
         !shown &&
           h(
@@ -118,7 +87,7 @@ export function openEditor(key, shown) {
           !draft.isHex &&
           parseJson(draft.typed) === undefined &&
           notice("warning", "The value was JSON, and this is not."),
-        write.conflictNotice(),
+        warnings(write),
         write.hasConflict
           ? value !== undefined && [
               h("p", "Saving now would change their value like this:"),
@@ -126,7 +95,7 @@ export function openEditor(key, shown) {
             ]
           : h("p.footnote", condition(shown)),
       ],
-      action: { ...write.action(shown ? "Save" : "Create"), isDisabled: value === undefined, run },
+      action: { ...actionOf(write, shown ? "Save" : "Create"), isDisabled: value === undefined, run },
     };
   });
 }
@@ -160,7 +129,7 @@ function valueField(draft, attributes) {
  * @param {KeyValue | undefined} shown
  */
 export function confirmRestore(earlier, shown) {
-  const write = new Write(shown);
+  const write = new Write(shown, (shown ?? earlier).lease);
   const { key, value, modRevision } = earlier;
   const after = { key, value };
   const run = async () =>
@@ -168,15 +137,12 @@ export function confirmRestore(earlier, shown) {
   openDialog(() => ({
     title: `Restore revision ${modRevision} of ${printable(key)}`,
     body: [
-      write.conflictNotice(),
+      warnings(write),
       h("p", "The earlier value is written as a new version:"),
       differenceBlock(write.base, after),
-      !write.base &&
-        earlier.lease !== 0n &&
-        notice("warning", "The key had a lease. It comes back without one, and stays."),
       h("p.footnote", condition(write.base)),
     ],
-    action: { ...write.action("Restore"), run },
+    action: { ...actionOf(write, "Restore"), run },
   }));
 }
 
@@ -184,4 +150,22 @@ export function confirmRestore(earlier, shown) {
 function condition(base) {
   if (!base) return "It is written only if the key does not exist.";
   return `It is written only if the key is still at revision ${base.modRevision}.${base.lease ? " The key keeps its lease." : ""}`;
+}
+
+/**
+ * @param {Write} write
+ * @param {string} usual
+ */
+function actionOf({ hasConflict, base }, usual) {
+  if (!hasConflict) return { label: usual };
+  return { label: base ? `Overwrite revision ${base.modRevision}` : "Create it again", isDangerous: true };
+}
+
+/** @param {Write} write */
+function warnings({ hasConflict, base, leaseWarning }) {
+  const what = base ? `has written this key at revision ${base.modRevision}` : "has deleted this key";
+  return [
+    hasConflict && notice("bad", h("strong", "Not saved."), ` Someone else ${what}.`),
+    leaseWarning && notice("warning", leaseWarning),
+  ];
 }
