@@ -5,7 +5,7 @@ import { after, test } from "node:test";
 import { chromium } from "playwright-core";
 
 import { Cluster } from "./cluster.js";
-import { PATIENCE_MS, findProgram, skip } from "./programs.js";
+import { PATIENCE_MS, eventually, findProgram, skip } from "./programs.js";
 
 /** @import { BrowserContext, Locator, Page } from "playwright-core" */
 /** @import { Kind, Options } from "./cluster.js" */
@@ -24,7 +24,7 @@ const CHROMIUM = process.env.CHROMIUM ?? findProgram("chromium", "chromium-brows
 /** What the browser itself logs for a request that failed. */
 const FAILED_REQUEST = /^Failed to load resource|^WebSocket connection to/;
 /** An overloaded machine may cause these in any scenario. */
-const SLOW_SERVER = /status of 50[34]/;
+const SLOW_SERVER = /status of (408|499|50[34])/;
 
 /** This list replaces Playwright's. The first two cost much CPU, and the others would call Google's servers. */
 const UNWANTED_FEATURES = [
@@ -142,6 +142,30 @@ export function press(page, name) {
   return page.getByRole("button", { name, exact: true }).click();
 }
 
+/** Presses the button that makes a dialog's change, and waits for the outcome. @param {Page} page @param {string} name */
+export async function confirm(page, name) {
+  await press(page, name);
+  await settle(page);
+}
+
+/**
+ * Waits until a form has its answer. The page and the servers give up on a call when the machine stalls, so this tries
+ * again whenever a dialog offers that.
+ * @param {Page} page
+ */
+export async function settle(page) {
+  async function isSettled() {
+    // Timers fire in order, and the page draws within 200 ms. So the document is current, however slow the machine is.
+    await new Promise((resolve) => setTimeout(resolve, 250));
+    if (document.querySelector("[aria-busy=true], dialog .loading")) return false;
+    const dialog = document.querySelector("dialog");
+    if (!/Trying again is safe|could not be counted/.test(dialog?.textContent ?? "")) return true;
+    dialog?.querySelector("form")?.requestSubmit();
+    return false;
+  }
+  await eventually(async () => assert.ok(await page.evaluate(isSettled), "the form gets no answer"));
+}
+
 /** @param {Page} page @param {string} name */
 export function region(page, name) {
   return page.getByRole("region", { name, exact: true });
@@ -160,7 +184,10 @@ export function allowChanges(page) {
 
 /** @param {Page} page @param {string} user */
 export async function logIn(page, user, password = "secret") {
-  await page.getByLabel("User", { exact: true }).fill(user);
-  await page.getByLabel("Password").fill(password);
-  await press(page, "Log in");
+  await eventually(async () => {
+    await page.getByLabel("User", { exact: true }).fill(user);
+    await page.getByLabel("Password").fill(password);
+    await confirm(page, "Log in");
+    assert.deepEqual(await page.getByText("The login failed").allInnerTexts(), []);
+  });
 }

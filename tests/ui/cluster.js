@@ -100,47 +100,57 @@ export class Cluster {
     return new Program(this.t, KEYSTEAD, [...endpoints, ...patience, ...this.credentials, ...args]);
   }
 
-  /** Runs a command that must succeed, and returns its output. @param {string[]} args */
+  /** Runs a command once, and returns its output. @param {string[]} args */
   run(...args) {
     return this.command(...args).output();
   }
 
+  /** Runs a command until it succeeds, and returns its output. @param {string[]} args */
+  insist(...args) {
+    return eventually(() => this.run(...args));
+  }
+
   /** Makes a change. An election can fail it at any time, also after it was applied. @param {string[]} args */
-  async #ensure(...args) {
+  async ensure(...args) {
     const wasApplied = (/** @type {Error} */ error) => assert.match(error.message, /name (already exists|not found)/);
     await eventually(() => this.run(...args).catch(wasApplied));
   }
 
   /** @param {string} key @param {string} value */
   async put(key, value) {
-    await this.#ensure("put", key, value);
+    await this.ensure("put", key, value);
   }
 
   /** Returns a key's value; empty if there is no such key. @param {string} key */
   async value(key) {
-    return (await this.run("get", key, "--print-value-only")).replace(/\n$/, "");
+    return (await this.insist("get", key, "--print-value-only")).replace(/\n$/, "");
   }
 
   /** Adds the users `root` and `reader`, who may only read `open/`. Their password is `secret`. */
   async enableAuthentication() {
-    await this.#ensure("user", "add", "root:secret");
-    await this.#ensure("user", "grant-role", "root", "root");
-    await this.#ensure("role", "add", "readers");
-    await this.#ensure("role", "grant-permission", "readers", "--prefix", "read", "open/");
+    await this.ensure("user", "add", "root:secret");
+    await this.ensure("user", "grant-role", "root", "root");
+    await this.ensure("role", "add", "readers");
+    await this.ensure("role", "grant-permission", "readers", "--prefix", "read", "open/");
     await this.#addReader();
-    await this.#ensure("auth", "enable", "--user=root:secret");
+    await this.ensure("auth", "enable", "--user=root:secret");
     if (!this.flags.includes("--client-cert-auth")) this.credentials.push("--user=root:secret");
   }
 
   /** Ends the tokens of `reader`, as their time would. A short lifetime would also end them at the wrong moments. */
   async expireReaderTokens() {
-    await this.#ensure("user", "delete", "reader");
+    await this.ensure("user", "delete", "reader");
     await this.#addReader();
   }
 
   async #addReader() {
-    await this.#ensure("user", "add", "reader:secret");
-    await this.#ensure("user", "grant-role", "reader", "readers");
+    await this.ensure("user", "add", "reader:secret");
+    await this.ensure("user", "grant-role", "reader", "readers");
+  }
+
+  /** Grants a lease that outlasts any test, and returns its id. */
+  async grant() {
+    return (await this.insist("lease", "grant", "3600")).split(" ")[1];
   }
 
   /** Starts `keystead ui`, and returns its link. `--user=` lends no password. @param {string[]} args */

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { Cluster, KINDS } from "./cluster.js";
 import { KEYSTEAD, Program, eventually, freePort } from "./programs.js";
-import { HANDSHAKE, send } from "./requests.js";
+import { HANDSHAKE, send, sendOnce } from "./requests.js";
 
 const READ = { json: { key: btoa("color") } };
 const PUT = { request_put: { key: btoa("color"), value: btoa("red") } };
@@ -13,7 +13,7 @@ const PUT = { request_put: { key: btoa("color"), value: btoa("red") } };
 test("keystead ui guards its credentials", async (t) => {
   const cluster = await Cluster.start(t, "Keystead");
   assert.ok(cluster);
-  await cluster.run("put", "color", "blue");
+  await cluster.put("color", "blue");
   const [link, changing] = [await cluster.ui(), await cluster.ui("--allow-changes")];
 
   await t.test("with a secret of its own", async () => {
@@ -108,7 +108,7 @@ for (const kind of KINDS) {
     /** @type {{ ID: string, name: string }[]} */
     const members = (await send(link, "../v3/cluster/member/list", { json: {} })).json().members;
     /** @param {string} id */
-    const status = (id) => send(link, `../members/${id}/v3/maintenance/status`, { json: {} });
+    const status = (id) => sendOnce(link, `../members/${id}/v3/maintenance/status`, { json: {} });
     assert.equal(members.length, 3);
     for (const { ID } of members) {
       await eventually(async () => {

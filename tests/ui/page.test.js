@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { COMMAND, COMMAND_ON_ETCD, MEMBER, allowChanges, goTo, logIn, press } from "./browser.js";
-import { region, scenario, shows } from "./browser.js";
+import { COMMAND, COMMAND_ON_ETCD, MEMBER, allowChanges, confirm, goTo, logIn, press } from "./browser.js";
+import { region, scenario, settle, shows } from "./browser.js";
 import { Program, eventually, findProgram, freePort, skip } from "./programs.js";
 import { send } from "./requests.js";
 
@@ -41,8 +41,8 @@ scenario("every view works, empty and full, and shows markup as text", {}, async
   await cluster.put(MARKUP, MARKUP);
   await cluster.command("lock", TTL, MARKUP).firstLine();
   await cluster.put("services/api/10.0.0.1:80", JSON.stringify({ Op: 0, Addr: "10.0.0.1:80", Metadata: MARKUP }));
-  await cluster.run("once", "--every=1h", MARKUP, "--", "echo", MARKUP);
-  await cluster.run("role", "add", MARKUP);
+  await cluster.insist("once", "--every=1h", MARKUP, "--", "echo", MARKUP);
+  await cluster.ensure("role", "add", MARKUP);
   for (const [view, [, full]] of Object.entries(views)) {
     await goTo(page, view);
     await shows(page.getByRole("main"), full);
@@ -69,10 +69,27 @@ scenario("a lock changes hands", {}, async (visit) => {
   await shows(row(second), "Waiting");
 
   await first.stop("SIGINT");
-  const [key] = JSON.parse(await cluster.run("get", await second.firstLine(), "--write-out=json")).kvs;
+  const [key] = JSON.parse(await cluster.insist("get", await second.firstLine(), "--write-out=json")).kvs;
   await shows(row(second), "Holder");
   await row(second).getByText(`${key.create_revision}`, { exact: true }).waitFor();
   assert.equal(await row(first).count(), 0);
+});
+
+scenario("a key blocks a lock, and Remove spares a client that got it meanwhile", { inShortRun: 1 }, async (visit) => {
+  const { cluster } = visit;
+  const lease = await cluster.grant();
+  const key = `report/${BigInt(`0x${lease}`).toString(16)}`;
+  await cluster.put("report/note", "text");
+  await cluster.ensure("put", key, "", `--lease=${lease}`);
+  const page = await visit.open("locks");
+  await shows(region(page, "report"), /report\/note belongs to no client.*Waiting, no. 1/);
+
+  await allowChanges(page);
+  await press(page, "Remove");
+  await cluster.ensure("del", "report/note");
+  await confirm(page, "Delete 1 key");
+  await shows(page.getByRole("dialog"), "The queue has moved");
+  await shows(region(page, "report"), "Holder");
 });
 
 scenario("members die, and the page heals without a reload", { size: 3, failsRequests: true }, async (visit) => {
@@ -96,7 +113,7 @@ scenario("members die, and the page heals without a reload", { size: 3, failsReq
   await shows(region(page, "Key"), "green");
   await goTo(page, "Cluster");
   await shows(health(page), "all 3 members are up");
-  await page.getByRole("alert").waitFor({ state: "hidden" });
+  await page.getByRole("alert").first().waitFor({ state: "hidden" });
 });
 
 scenario("two people edit one key", {}, async (visit) => {
@@ -113,35 +130,49 @@ scenario("two people edit one key", {}, async (visit) => {
     return page;
   }
   const [quick, slow] = [await draft("green"), await draft("blue")];
-  await press(quick, "Save");
+  await quick.keyboard.press("Escape");
+  await quick.keyboard.press("Escape");
+  await shows(quick.getByRole("dialog"), "Discard them?");
+  // The first write is applied, but its answer is lost.
+  let answersToLose = 1;
+  await quick.route("**/kv/txn", async (route) => {
+    if (!route.request().postData()?.includes("request_put") || answersToLose-- <= 0) return route.continue();
+    await route.fetch({ timeout: 0 });
+    await route.fulfill({ status: 504 });
+  });
+  await confirm(quick, "Save");
+  await quick.getByRole("dialog").waitFor({ state: "hidden" });
+  await quick.unrouteAll({ behavior: "ignoreErrors" });
   await shows(region(slow, "Key"), "green");
 
-  await press(slow, "Save");
+  await confirm(slow, "Save");
   await shows(slow.getByRole("dialog").getByRole("alert"), "Not saved");
   assert.equal(await cluster.value("color"), "green");
   await slow.getByRole("button", { name: /^Overwrite/ }).click();
+  await settle(slow);
   await shows(region(quick, "Key"), "blue");
 
   await quick.getByRole("link", { name: "History" }).click();
   await press(quick, "Restore revision 2");
-  await press(quick, "Restore");
+  await confirm(quick, "Restore");
   await eventually(async () => assert.equal(await cluster.value("color"), "red"));
 });
 
 scenario("a deletion says how many keys it takes, and takes no more", { inShortRun: 1 }, async (visit) => {
   const { cluster } = visit;
-  const keys = async () => (await cluster.run("get", "", "--prefix", "--keys-only")).split(/\n+/).filter(Boolean);
+  const keys = async () => (await cluster.insist("get", "", "--prefix", "--keys-only")).split(/\n+/).filter(Boolean);
   for (const key of ["old/a", "old/b/c", "older"]) await cluster.put(key, "value");
   const page = await visit.open("keys?prefix=old/");
   await allowChanges(page);
   await press(page, "Delete prefix");
+  await settle(page);
   await shows(page.getByRole("dialog"), "This deletes 2 keys");
 
   await cluster.put("old/d", "value");
-  await press(page, "Delete 2 keys");
+  await confirm(page, "Delete 2 keys");
   await shows(page.getByRole("dialog").getByRole("alert"), "Nothing was deleted");
   assert.equal((await keys()).length, 4);
-  await press(page, "Delete 3 keys");
+  await confirm(page, "Delete 3 keys");
   await page.getByRole("dialog").waitFor({ state: "hidden" });
   assert.deepEqual(await keys(), ["older"]);
 });
@@ -161,7 +192,7 @@ scenario("a restricted user logs in, and the login expires", { tls: "server", fa
 
   await allowChanges(page);
   await press(page, "Delete");
-  await press(page, "Delete 1 key");
+  await confirm(page, "Delete 1 key");
   await shows(page.getByRole("dialog"), "permission denied");
   await press(page, "Cancel");
 
@@ -197,6 +228,21 @@ scenario(
     assert.ok(await page.getByRole("switch", { name: "Allow changes" }).isDisabled());
     await goTo(page, "Keys");
     await shows(page.getByRole("tree"), "/");
+  },
+);
+
+scenario(
+  "a tab says that its link ended with keystead ui",
+  { ways: [COMMAND], inShortRun: 0, failsRequests: true },
+  async (visit) => {
+    const port = `--port=${await freePort()}`;
+    const first = visit.cluster.command("ui", port);
+    const page = await visit.openAt(await first.firstLine());
+    await shows(health(page), "All is well");
+    await first.stop("SIGKILL");
+    await visit.cluster.ui(port);
+    await shows(page.getByRole("alert"), "open the new link");
+    await shows(page.getByRole("banner"), "Offline");
   },
 );
 
@@ -243,6 +289,7 @@ scenario("a key can be found and edited with the keyboard alone", { ways: [MEMBE
   await keyboard.press("Control+A");
   await keyboard.type("green");
   await keyboard.press("Control+Enter");
+  await settle(page);
   await shows(region(page, "Key"), "green");
   assert.equal(await cluster.value("config/color"), "green");
   await edit.and(page.locator(":focus")).waitFor();
@@ -262,9 +309,10 @@ scenario("the page works behind the proxy that the manual shows", { ways: [MEMBE
 
   const page = await visit.openAt(`http://${proxy}/store/ui`);
   await shows(health(page), "All is well");
-  const watching = page.waitForEvent("websocket").then((socket) => socket.waitForEvent("framereceived"));
+  let frames = 0;
+  page.on("websocket", (socket) => socket.on("framereceived", () => frames++));
   await goTo(page, "Keys");
-  await watching;
+  await eventually(() => assert.ok(frames > 0, "no watch gets through"));
   await cluster.put("color", "red");
   await shows(page.getByRole("tree"), "color");
 });

@@ -1,10 +1,11 @@
 // Plain requests, with headers that `fetch` would not let a test choose.
 
+import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
 
-import { PATIENCE_MS } from "./programs.js";
+import { PATIENCE_MS, eventually } from "./programs.js";
 
 /** @import { IncomingMessage, OutgoingHttpHeaders } from "node:http" */
 
@@ -17,12 +18,24 @@ export const HANDSHAKE = {
 };
 
 /**
+ * Like `sendOnce`, but repeats a request on which a server has given up, as it does when the machine stalls.
+ * @param {Parameters<typeof sendOnce>} args
+ */
+export function send(...args) {
+  return eventually(async () => {
+    const answer = await sendOnce(...args);
+    assert.ok(![408, 499, 503, 504].includes(answer.status ?? 0), answer.body);
+    return answer;
+  });
+}
+
+/**
  * Sends a GET request, or with `json` a POST request, to `path` as seen from the page at `link`.
  * @param {string} link
  * @param {string} path
  * @param {{ json?: object, headers?: OutgoingHttpHeaders }} [options]
  */
-export async function send(link, path, { json, headers } = {}) {
+export async function sendOnce(link, path, { json, headers } = {}) {
   const options = { method: json ? "POST" : "GET", headers, agent: false, signal: AbortSignal.timeout(PATIENCE_MS) };
   const sent = request(new URL(path, link), options);
   sent.on("upgrade", (answer, socket) => {
