@@ -70,6 +70,15 @@ export class Cluster {
     }
   }
 
+  /** With mutual TLS, lets later commands present the certificate of another user. @param {string} user */
+  async certifyAs(user) {
+    const [root, own] = [join(this.folder, "root"), join(this.folder, user)];
+    const request = `req -x509 -subj /CN=${user} -addext basicConstraints=CA:FALSE`.split(" ");
+    const files = ["-key", `${root}.key`, "-CA", `${root}.crt`, "-CAkey", `${root}.key`, "-out", `${own}.crt`];
+    await new Program(this.t, "openssl", [...request, ...files]).output();
+    this.credentials = [`--cacert=${root}.crt`, `--cert=${own}.crt`, `--key=${root}.key`];
+  }
+
   /** Starts a member, or starts it again. @param {Member} member */
   launch(member) {
     const flags = [

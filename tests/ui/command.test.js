@@ -103,7 +103,8 @@ for (const kind of KINDS) {
     await cluster.enableAuthentication();
     const [first, second] = cluster.members;
     const link = await cluster.ui(`--endpoints=${first.url},${second.url}`);
-    assert.deepEqual((await send(link, "context.json")).json().lent, { by: "certificate" });
+    const { lent, timeout_ms } = (await send(link, "context.json")).json();
+    assert.deepEqual([lent, timeout_ms], [{ by: "certificate", user: "root" }, 60_000]);
 
     /** @type {{ ID: string, name: string }[]} */
     const members = (await send(link, "../v3/cluster/member/list", { json: {} })).json().members;

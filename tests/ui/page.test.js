@@ -232,6 +232,18 @@ scenario(
 );
 
 scenario(
+  "a certificate's user sees what its role allows",
+  { ways: [COMMAND_ON_ETCD], inShortRun: 0, tls: "mutual", failsRequests: true },
+  async (visit) => {
+    const { cluster } = visit;
+    await cluster.put("open/color", "red");
+    await cluster.enableAuthentication();
+    await cluster.certifyAs("reader");
+    await shows((await visit.openAt(`${await cluster.ui()}#/keys`)).getByRole("tree"), "open/");
+  },
+);
+
+scenario(
   "a tab says that its link ended with keystead ui",
   { ways: [COMMAND], inShortRun: 0, failsRequests: true },
   async (visit) => {

@@ -1,6 +1,7 @@
 //! What a server tells the page about itself in `context.json`. The content security policy follows from it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use http::Uri;
 use serde::Serialize;
@@ -11,6 +12,8 @@ pub struct Context {
     server: &'static str,
     changes: bool,
     lent: Option<Lent>,
+    /// The time limit of a call, if the user chooses it.
+    timeout_ms: Option<u128>,
     /// The origins besides its own that the page may call.
     pub(crate) origins: BTreeSet<String>,
 }
@@ -25,7 +28,10 @@ pub enum Lent {
         user: String,
     },
     /// It presents a client certificate.
-    Certificate,
+    Certificate {
+        /// Its common name, which the cluster takes as the user's name.
+        user: Option<String>,
+    },
 }
 
 /// Whether the page may learn the hosts of the members.
@@ -46,16 +52,18 @@ impl Context {
             server: "member",
             changes: true,
             lent: None,
+            timeout_ms: None,
             origins: urls.filter_map(|url| origin(url, hosts)).collect(),
         }
     }
 
     /// The context of `keystead ui`, which passes on the calls to all members.
-    pub fn of_command(allows_changes: bool, lent: Option<Lent>) -> Context {
+    pub fn of_command(allows_changes: bool, lent: Option<Lent>, timeout: Duration) -> Context {
         Context {
             server: "command",
             changes: allows_changes,
             lent,
+            timeout_ms: Some(timeout.as_millis()),
             origins: BTreeSet::new(),
         }
     }

@@ -14,6 +14,7 @@ mod admission;
 mod calls;
 mod connection;
 mod endpoint;
+mod lent;
 mod members;
 mod refusal;
 mod routes;
@@ -26,7 +27,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, Kind};
-use keystead_page::Lent;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -93,7 +93,8 @@ impl Ui {
         let routes = Arc::new(Routes {
             secret,
             allows_changes: options.allows_changes,
-            lent: lent(&connect),
+            lent: lent::describe(&connect),
+            deadline: connect.call.deadline,
             members: Members::new(client.clone(), connect)?,
             client,
         });
@@ -124,14 +125,5 @@ impl Ui {
                 Some(_) = connections.join_next() => {}
             }
         }
-    }
-}
-
-fn lent(connect: &ConnectOptions) -> Option<Lent> {
-    match &connect.credentials {
-        Some(credentials) => Some(Lent::Password {
-            user: credentials.user.clone(),
-        }),
-        None => connect.tls.identity.as_ref().map(|_| Lent::Certificate),
     }
 }

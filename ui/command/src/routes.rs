@@ -28,6 +28,8 @@ pub(crate) struct Routes {
     pub secret: Secret,
     pub allows_changes: bool,
     pub lent: Option<Lent>,
+    /// The time limit of the page's calls.
+    pub deadline: Duration,
     /// Fails over between the user's endpoints.
     pub client: Client,
     pub members: Members,
@@ -67,7 +69,7 @@ impl Routes {
         head: &Parts,
         body: Incoming,
     ) -> Result<Response<Bytes>, Refusal> {
-        let context = || Context::of_command(self.allows_changes, self.lent.clone());
+        let context = || Context::of_command(self.allows_changes, self.lent.clone(), self.deadline);
         if let Some(file) = keystead_page::answer(path, head, context) {
             return Ok(file);
         }
