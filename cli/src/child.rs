@@ -109,8 +109,8 @@ impl RunningProgram {
     pub fn start(mut command: Command) -> Result<RunningProgram> {
         // Listen before the program starts, so that its end is not missed.
         let children = signal(SignalKind::child())?;
-        #[cfg(target_os = "linux")]
-        stop_with_this_thread(&mut command);
+        // Commands run on the main thread.
+        keystead_platform::stop_with_this_thread(&mut command);
         let child = command.spawn().map_err(|error| {
             let message = format!("exec: {:?}: {error}", command.get_program());
             CommandError::new(Exit::Error, message)
@@ -183,27 +183,6 @@ impl RunningProgram {
         // This fails if the group is empty.
         let _ = kill_process_group(self.pid, signal);
     }
-}
-
-/// Makes the kernel send SIGTERM to the program when the calling thread ends. Commands run on the main thread.
-#[cfg(target_os = "linux")]
-fn stop_with_this_thread(command: &mut Command) {
-    use std::os::unix::process::CommandExt;
-
-    use rustix::io::Errno;
-    use rustix::process::{getpid, getppid, set_parent_process_death_signal};
-
-    let parent = getpid();
-    let in_child = move || {
-        set_parent_process_death_signal(Some(Signal::TERM))?;
-        // No signal comes for a parent that has ended already.
-        match getppid() == Some(parent) {
-            true => Ok(()),
-            false => Err(Errno::SRCH.into()),
-        }
-    };
-    // SAFETY: between fork and exec, `in_child` makes two system calls. It allocates nothing and takes no lock.
-    unsafe { command.pre_exec(in_child) };
 }
 
 /// Checks that the program is an executable file.

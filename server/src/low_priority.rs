@@ -4,7 +4,7 @@
 use std::panic::resume_unwind;
 use std::thread;
 
-use keystead_storage::priority::lower_priority;
+use keystead_platform::lower_priority;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 /// Like tokio's `spawn_blocking`, whose limit also applies here. The work runs on a thread of its

@@ -4,7 +4,7 @@
 
 use std::io;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use keystead_platform::{open_file_limit, raise_open_file_limit};
 
 /// Files reserved for the member itself, as in etcd.
 const OWN_FILES: u64 = 150;
@@ -17,15 +17,8 @@ const SHARD_FILES: u64 = 8;
 /// # Errors
 /// The limit is too low for a member.
 pub fn connection_limit(shards: usize) -> io::Result<usize> {
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: maximum,
-        maximum,
-    };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::debug!(%error, "could not raise the limit on open files");
-    }
-    without_reserved(getrlimit(Resource::Nofile).current, shards)
+    raise_open_file_limit();
+    without_reserved(open_file_limit(), shards)
 }
 
 /// Subtracts the reserved files from `limit`. None means that there is no limit.

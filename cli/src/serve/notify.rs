@@ -1,12 +1,11 @@
 //! Tells a service manager that the member is ready, in the protocol of sd_notify(3).
 
 use std::env;
-use std::ffi::OsStr;
 use std::io;
-#[cfg(target_os = "linux")]
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
+
+use keystead_platform::unix_socket_address;
 
 /// How long a manager whose queue is full may delay the member.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,15 +20,6 @@ pub fn ready() -> io::Result<()> {
     };
     let socket = UnixDatagram::unbound()?;
     socket.set_write_timeout(Some(SEND_TIMEOUT))?;
-    socket.send_to_addr(b"READY=1\n", &address(&name)?)?;
+    socket.send_to_addr(b"READY=1\n", &unix_socket_address(&name)?)?;
     Ok(())
-}
-
-/// A name that begins with `@` is in Linux's abstract namespace. Any other is a path.
-fn address(name: &OsStr) -> io::Result<SocketAddr> {
-    #[cfg(target_os = "linux")]
-    if let [b'@', name @ ..] = name.as_encoded_bytes() {
-        return SocketAddr::from_abstract_name(name);
-    }
-    SocketAddr::from_pathname(name)
 }

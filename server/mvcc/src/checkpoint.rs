@@ -90,7 +90,7 @@ impl Flusher {
                 frames.clear();
             }
             if !more {
-                file.sync_all()?;
+                keystead_platform::sync_all(&file)?;
                 return Ok(newest);
             }
         }

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use heed::{
     CommitOrAbort, EnvFlags, EnvOpenOptions, FlagSetMode, PutFlags, RoTxn, RwTxn, WithoutTls,
 };
+use keystead_platform as platform;
 
 use crate::durable_state::{DurableError, DurableState};
 use crate::pacing;
@@ -31,10 +32,8 @@ const ENV_PREFIX: &str = "env-";
 const DATA_FILE: &str = "data.mdb";
 /// A temporary file that tests whether there is free space.
 const PROBE_FILE: &str = "room";
-/// LMDB's page size on x86-64. A change of one entry may write a whole page.
-const PAGE_BYTES: u64 = 4096;
 /// What a commit writes beside its rows: branch pages and the list of free pages.
-const COMMIT_OVERHEAD_BYTES: u64 = 1 << 20;
+const COMMIT_OVERHEAD_PAGES: u64 = 256;
 /// LMDB's table of readers. Each reader has a slot of one cache line, after a header with the locks.
 const READER_TABLE_FILE: &str = "lock.mdb";
 const READER_SLOT_BYTES: u64 = 64;
@@ -43,18 +42,16 @@ const DURABLE_KEY: &[u8] = b"durable";
 
 /// Whether an I/O error is really a full disk. LMDB reports a partly completed write as EIO, whatever the cause.
 /// Nothing was committed, and the next transaction writes the pages again.
-fn is_short_write(error: &io::Error, dir: &Path, bytes: u64) -> bool {
+fn is_short_write(error: &io::Error, env: &Environment, bytes: u64) -> bool {
     let eio = rustix::io::Errno::IO.raw_os_error();
-    error.raw_os_error() == Some(eio) && !has_space(dir, 2 * bytes + COMMIT_OVERHEAD_BYTES)
+    let needed_bytes = 2 * bytes + COMMIT_OVERHEAD_PAGES * env.page_bytes;
+    error.raw_os_error() == Some(eio) && !has_space(&env.dir, needed_bytes)
 }
 
 /// Whether the file system, and the user's disk quota, allow `bytes` more in `dir`.
 fn has_space(dir: &Path, bytes: u64) -> bool {
     let path = dir.join(PROBE_FILE);
-    let allocated = fs::File::create(&path).and_then(|file| {
-        let flags = rustix::fs::FallocateFlags::empty();
-        Ok(rustix::fs::fallocate(&file, flags, 0, bytes)?)
-    });
+    let allocated = File::create(&path).and_then(|file| platform::allocate(&file, bytes));
     // If the file can't be removed, it is removed with the environment.
     let _ = fs::remove_file(&path);
     !allocated.is_err_and(|error| is_full(&error))
@@ -69,10 +66,9 @@ fn preallocate_reader_table(dir: &Path, max_readers: u32) -> Result<(), StorageE
         .truncate(false)
         .open(dir.join(READER_TABLE_FILE))?;
     let bytes = READER_SLOT_BYTES * u64::from(max_readers) + READER_TABLE_HEADER_BYTES;
-    match rustix::fs::fallocate(&table, rustix::fs::FallocateFlags::empty(), 0, bytes) {
-        // Some file systems cannot allocate space in advance.
-        Ok(()) | Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
-        Err(error) => Err(io::Error::from(error).into()),
+    match platform::allocate(&table, bytes) {
+        Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(error.into()),
+        _ => Ok(()),
     }
 }
 
@@ -108,6 +104,8 @@ pub(crate) struct Environment {
     meta: Database,
     dir: PathBuf,
     number: EnvNumber,
+    /// The size of the file's pages, which depends on the machine that created it. A change of one entry may write a whole page.
+    page_bytes: u64,
     retired: AtomicBool,
     /// How many damaged or missing rows were read.
     damaged_reads: AtomicU64,
@@ -145,6 +143,7 @@ impl Environment {
             .expect("the closure always commits");
         // LMDB syncs the file's content, but not its name in the directory.
         sync_dir(&dir)?;
+        let page_bytes = meta.stat(&*env.read_txn()?)?.page_size.into();
         Ok(Self {
             env,
             history,
@@ -152,6 +151,7 @@ impl Environment {
             meta,
             dir,
             number,
+            page_bytes,
             retired: AtomicBool::new(false),
             damaged_reads: AtomicU64::new(0),
         })
@@ -168,6 +168,17 @@ impl Environment {
     /// Syncs all commits.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
         Ok(self.env.force_sync()?)
+    }
+
+    /// LMDB syncs the pages of a commit, and then writes the page that points to them with `O_DSYNC`. Where that write is not
+    /// durable, this syncs it, because the log may be purged next. It does nothing while syncs are deferred.
+    fn sync_commit(&self) -> Result<(), StorageError> {
+        if platform::SYNCHRONOUS_WRITES_ARE_DURABLE
+            || self.env.get_flags()? & EnvFlags::NO_SYNC.bits() != 0
+        {
+            return Ok(());
+        }
+        self.sync()
     }
 
     /// Checks the checksum of a table entry and returns its value.
@@ -240,13 +251,11 @@ impl Environment {
     pub(crate) fn sizes(self: &Arc<Self>) -> Result<(u64, u64), StorageError> {
         let txn = self.env.read_txn()?;
         let mut pages = 0;
-        let mut page_bytes = 0;
         for database in [self.history, self.tables, self.meta] {
             let stat = database.stat(&txn)?;
             pages += stat.branch_pages + stat.leaf_pages + stat.overflow_pages;
-            page_bytes = stat.page_size as u64;
         }
-        let in_use = pages as u64 * page_bytes;
+        let in_use = pages as u64 * self.page_bytes;
         Ok((self.env.real_disk_size()?, in_use))
     }
 
@@ -263,13 +272,12 @@ impl Environment {
                     .copy_to_file(&mut pipe, heed::CompactionOption::Enabled)
             });
             let written = pacing::copy(&mut pages, &file);
-            // LMDB's copy ends when the pipe has no reader.
-            drop(pages);
+            platform::abandon_pipe(pages);
             let copied = copying.join().expect("LMDB does not panic");
-            // An error of the file also made LMDB's copy fail, so it is reported first.
+            // An error of the file may also have made LMDB's copy fail, so it is reported first.
             written.map_err(heed::Error::Io).and(copied)
         })?;
-        file.sync_all()?;
+        platform::sync_all(&file)?;
         sync_dir(dir)
     }
 }
@@ -290,7 +298,7 @@ impl Drop for Environment {
 
 /// Syncs a directory, which makes the names in it durable.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), StorageError> {
-    Ok(File::open(dir)?.sync_all()?)
+    Ok(platform::sync_dir(dir)?)
 }
 
 /// A read transaction. It keeps its environment open. It must be short: LMDB cannot reuse pages that the transaction
@@ -424,7 +432,7 @@ impl WriteTxn<'_> {
 
     /// Removes the row of `revision`. Returns whether it existed.
     pub(crate) fn remove(&mut self, revision: Revision) -> Result<bool, StorageError> {
-        self.touched_bytes += PAGE_BYTES;
+        self.touched_bytes += self.env.page_bytes;
         Ok(self
             .env
             .history
@@ -433,7 +441,7 @@ impl WriteTxn<'_> {
 
     /// Writes or removes a table entry, given its stored key.
     pub(crate) fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
-        self.touched_bytes += PAGE_BYTES + value.map_or(0, <[u8]>::len) as u64;
+        self.touched_bytes += self.env.page_bytes + value.map_or(0, <[u8]>::len) as u64;
         match value {
             Some(value) => {
                 let crc = table_checksum(key, value).to_be_bytes();
@@ -457,12 +465,13 @@ impl WriteTxn<'_> {
         self.env
             .meta
             .put(&mut self.txn, DURABLE_KEY, &durable.encode())?;
-        let (dir, touched_bytes) = (&self.env.dir, self.touched_bytes);
+        let (env, touched_bytes) = (self.env, self.touched_bytes);
         self.txn.commit().map_err(|error| match error.into() {
-            StorageError::Io(error) if is_short_write(&error, dir, touched_bytes) => {
+            StorageError::Io(error) if is_short_write(&error, env, touched_bytes) => {
                 StorageError::Full
             }
             other => other,
-        })
+        })?;
+        env.sync_commit()
     }
 }

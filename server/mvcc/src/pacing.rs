@@ -48,7 +48,7 @@ impl Pacer {
     /// The error of the write or the sync.
     pub(crate) fn write_synced(&mut self, mut file: &File, chunk: &[u8]) -> io::Result<()> {
         file.write_all(chunk)?;
-        file.sync_data()?;
+        keystead_platform::sync_data(file)?;
         self.pause();
         Ok(())
     }

@@ -73,7 +73,7 @@ pub(crate) fn write(dir: &Path, number: EnvNumber) -> Result<(), StorageError> {
 pub(crate) fn write_temporary(dir: &Path, number: EnvNumber) -> Result<(), StorageError> {
     let mut file = File::create(dir.join(POINTER_TMP))?;
     writeln!(file, "{}", number.name())?;
-    file.sync_all()?;
+    keystead_platform::sync_all(&file)?;
     sync_dir(dir)
 }
 

@@ -4,7 +4,6 @@ use std::env;
 
 use http::request::Parts;
 use http::{HeaderValue, Response, header};
-use rustix::process::{Resource, getrlimit};
 use serde::Serialize;
 use serde_json::json;
 
@@ -53,7 +52,7 @@ pub(super) fn variables(member: &LocalMember, head: &Parts) -> Answer {
         "cmdline": env::args_os()
             .map(|argument| argument.to_string_lossy().into_owned())
             .collect::<Vec<_>>(),
-        "file_descriptor_limit": getrlimit(Resource::Nofile).current,
+        "file_descriptor_limit": keystead_platform::open_file_limit(),
         "raft.status": {
             "id": format!("{:x}", member.headers.member_id()),
             "term": raft.term,

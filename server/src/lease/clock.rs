@@ -2,23 +2,20 @@
 
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
-
 /// A monotonic clock.
 pub trait Clock: Send + Sync {
     /// The time since a fixed moment. It never goes back.
     fn now(&self) -> Duration;
 }
 
-/// `CLOCK_BOOTTIME`. It cannot be set, and it counts the time that the machine was suspended. A
+/// The time since boot. It cannot be set, and it counts the time that the machine was suspended. A
 /// leader that was suspended past a deadline notices that when it wakes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BootClock;
 
 impl Clock for BootClock {
     fn now(&self) -> Duration {
-        let now = clock_gettime(ClockId::Boottime);
-        Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32)
+        keystead_platform::time_since_boot()
     }
 }
 

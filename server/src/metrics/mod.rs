@@ -10,7 +10,6 @@ mod families;
 mod health;
 mod lease;
 mod network;
-#[cfg(target_os = "linux")]
 mod process;
 mod queues;
 mod server;
@@ -99,7 +98,6 @@ pub fn render(member: &LocalMember) -> String {
     network::collect(member, &mut families);
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
-    #[cfg(target_os = "linux")]
     process::collect(&mut families);
     families.text()
 }

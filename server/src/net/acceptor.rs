@@ -145,5 +145,5 @@ fn is_the_clients(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted
-    )
+    ) || keystead_platform::is_option_of_reset_socket(error)
 }

@@ -24,7 +24,6 @@ pub mod data_dir;
 pub mod flusher;
 pub mod halt;
 mod position;
-pub mod priority;
 pub mod wal;
 
 pub use position::{Position, position_after};

@@ -4,7 +4,7 @@ use std::io;
 use std::thread;
 
 use keystead_mvcc::{HashKv, ReadError, Store};
-use keystead_storage::priority::lower_priority;
+use keystead_platform::lower_priority;
 use tokio::sync::oneshot;
 
 /// Computes a hash on a low-priority thread of its own. The thread is not joined when the member stops.

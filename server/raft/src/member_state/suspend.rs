@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
+use keystead_platform::{time_awake, time_since_boot};
 
 /// Shorter suspends cannot be distinguished from the time between two readings of the clocks.
 const SHORTEST_MS: u64 = 50;
@@ -51,12 +51,8 @@ impl SuspendDetector {
 /// Returns the total time in suspend and the time on the clock that stops, in milliseconds. The clock that stops is read last, so
 /// that a thread that is interrupted between the readings sees a shorter suspend, never one that did not happen.
 fn read_clocks() -> (u64, u64) {
-    let read = |clock| {
-        let now = clock_gettime(clock);
-        now.tv_sec.unsigned_abs() * 1000 + now.tv_nsec.unsigned_abs() / 1_000_000
-    };
-    let boot = read(ClockId::Boottime);
-    let awake = read(ClockId::Monotonic);
+    let boot = time_since_boot().as_millis() as u64;
+    let awake = time_awake().as_millis() as u64;
     (boot.saturating_sub(awake), awake)
 }
 

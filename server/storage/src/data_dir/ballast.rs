@@ -5,10 +5,11 @@
 //! too. The file grows with the log and is extended in place, so that no space that it reserved is free meanwhile.
 
 use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
-use rustix::io::Errno;
+use keystead_platform::allocate;
+use rustix::fs::statvfs;
 
 use super::names::{BALLAST, MEMBER};
 
@@ -59,9 +60,8 @@ impl Ballast {
         let mut options = File::options();
         let opened = options.write(true).create(true).truncate(false);
         let extended = opened.open(&self.path).and_then(|file| {
-            let extended = fallocate(&file, FallocateFlags::empty(), 0, to);
             // A part may have been reserved.
-            extended.or_else(|error| file.set_len(from).and(Err(error.into())))
+            allocate(&file, to).or_else(|error| file.set_len(from).and(Err(error)))
         });
         let Err(error) = extended else {
             match from {
@@ -74,9 +74,7 @@ impl Ballast {
         if from == 0 {
             self.release();
         }
-        ![Errno::OPNOTSUPP, Errno::NOSYS]
-            .iter()
-            .any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
+        error.kind() != io::ErrorKind::Unsupported
     }
 
     /// The free space of the file system.

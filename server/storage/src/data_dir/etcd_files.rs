@@ -3,7 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::files::{exists, list, remove, sync};
+use keystead_platform::sync_dir;
+
+use super::files::{exists, list, remove};
 use super::names::WAL;
 
 const SNAP: &str = "snap";
@@ -21,7 +23,7 @@ pub(super) fn are_in(member: &Path) -> io::Result<bool> {
 /// Removes the database durably.
 pub(super) fn remove_database(member: &Path) -> io::Result<()> {
     remove(&database(member))?;
-    sync(&member.join(SNAP))
+    sync_dir(&member.join(SNAP))
 }
 
 /// Removes all of etcd's files durably, also from a log directory of its own.
@@ -32,11 +34,11 @@ pub(super) fn remove_all(member: &Path, wal_dir: Option<&Path>) -> io::Result<()
     {
         for name in segments(log)? {
             remove(&log.join(name))?;
-            sync(log)?;
+            sync_dir(log)?;
         }
     }
     remove(&member.join(SNAP))?;
-    sync(member)
+    sync_dir(member)
 }
 
 /// etcd names a segment of its log by two numbers, and Keystead by one.

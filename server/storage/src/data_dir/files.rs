@@ -5,7 +5,8 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
-use rustix::fs::{FlockOperation, IFlags, flock, ioctl_getflags, ioctl_setflags};
+use keystead_platform::{overwrite_in_place, sync_dir};
+use rustix::fs::{FlockOperation, flock};
 
 use super::error::DataDirError;
 use super::names::LOCK;
@@ -25,23 +26,9 @@ pub fn make(path: &Path) -> io::Result<()> {
             true => Path::new("."),
             false => parent,
         };
-        sync(parent)?;
+        sync_dir(parent)?;
     }
     Ok(())
-}
-
-/// Turns copy-on-write off for new files in this directory (btrfs), so that space reserved for the log stays reserved when it is
-/// overwritten. Other file systems refuse the flag and do not need it.
-fn overwrite_in_place(dir: &Path) {
-    let set = |dir: &File| ioctl_setflags(dir, ioctl_getflags(dir)? | IFlags::NOCOW);
-    if let Ok(dir) = File::open(dir) {
-        let _ = set(&dir);
-    }
-}
-
-/// Makes the names in a directory durable.
-pub(super) fn sync(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }
 
 /// Whether there is a file, a directory or a link of this name. An error is not taken for absence.

@@ -5,8 +5,9 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use keystead_platform::{sync_all, sync_dir};
+
 use super::error::DataDirError;
-use super::files::sync;
 use super::identity::Identity;
 use super::names::{DRAFT, FORMAT};
 
@@ -74,7 +75,7 @@ pub(super) fn write(folder: &Path, identity: Identity) -> io::Result<()> {
         file,
         "{MAGIC}\nversion {VERSION}\ncluster {cluster_id:016x}\nmember {member_id:016x}\n"
     )?;
-    file.sync_all()?;
+    sync_all(&file)?;
     fs::rename(draft, folder.join(FORMAT))?;
-    sync(folder)
+    sync_dir(folder)
 }

@@ -31,8 +31,8 @@ impl InstallMarker {
     pub fn announce(&self, position: Position) -> io::Result<()> {
         let mut file = File::create(self.path())?;
         writeln!(file, "{position}")?;
-        file.sync_all()?;
-        File::open(&self.dir)?.sync_all()?;
+        keystead_platform::sync_all(&file)?;
+        keystead_platform::sync_dir(&self.dir)?;
         self.position.store(position, Ordering::Release);
         Ok(())
     }

@@ -12,8 +12,10 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
+use keystead_platform::sync_dir;
+
 use super::error::DataDirError;
-use super::files::{self, exists, sync};
+use super::files::{self, exists};
 use super::layout::Layout;
 use super::names::{BALLAST, DRAFT, FORMAT, INSTALLING, LOCK, MEMBER, MIGRATING, STORE, WAL};
 
@@ -77,14 +79,14 @@ impl Step {
             })?,
             Self::Move(name) => {
                 move_down(dir, name, wal_dir)?;
-                sync(&member)?;
+                sync_dir(&member)?;
             }
             Self::Complete => {
                 fs::rename(dir.join(MIGRATING), member.join(FORMAT))?;
-                sync(&member)?;
+                sync_dir(&member)?;
             }
         }
-        sync(dir)
+        sync_dir(dir)
     }
 }
 

@@ -15,8 +15,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use keystead_platform::sync_dir;
+
 use super::error::DataDirError;
-use super::files::{self, exists, make, remove, sync};
+use super::files::{self, exists, make, remove};
 use super::identity::Identity;
 use super::install_marker::InstallMarker;
 use super::layout::Layout;
@@ -92,7 +94,7 @@ impl RestoredDir {
         let prepare = || {
             if origin == Origin::Etcd {
                 File::create(begun.member().join(CONVERTING))?;
-                sync(&begun.member())?;
+                sync_dir(&begun.member())?;
             }
             begun.discard()?;
             make(&begun.store())
@@ -118,7 +120,7 @@ impl RestoredDir {
             File::create(member.join(RESTORED))?;
             format_file::write(&member, self.identity)?;
             fs::rename(self.store(), member.join(STORE))?;
-            sync(&member)
+            sync_dir(&member)
         };
         complete().map_err(&fail)?;
         self.is_complete = true;
@@ -164,7 +166,7 @@ impl Drop for RestoredDir {
 pub(super) fn before_first_start(path: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
     let member = path.join(MEMBER);
     let fail = DataDirError::io(path, "complete the restore");
-    let settle = |marker| remove(&member.join(marker)).and_then(|()| sync(&member));
+    let settle = |marker| remove(&member.join(marker)).and_then(|()| sync_dir(&member));
     if exists(&member.join(CONVERTING)).map_err(&fail)? {
         etcd_files::remove_all(&member, wal_dir).map_err(&fail)?;
         settle(CONVERTING).map_err(&fail)?;

@@ -29,7 +29,6 @@ use crate::blocking::{self, Receiver, Sender, Worker, channel, simulated, sleep}
 use crate::data_dir::Ballast;
 use crate::halt::halt;
 use crate::position::Position;
-use crate::priority::lower_priority;
 use crate::wal::Wal;
 use handle::{Command, Shared};
 use retention::Retention;
@@ -414,7 +413,7 @@ impl Task {
             if simulated() {
                 sleep(SIMULATED_COPY).await;
             } else {
-                lower_priority();
+                keystead_platform::lower_priority();
             }
             // If the flusher has ended, the copy removes its files and the caller's channel closes.
             finish.send(Command::Copied(copy.copy(), answer));

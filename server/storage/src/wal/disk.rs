@@ -1,4 +1,4 @@
-//! The log's file operations on a real file system: positioned reads and writes, `fdatasync`, and fsync of the directory
+//! The log's file operations on a real file system: positioned reads and writes, syncs of the data, and of the directory
 //! after files were created, renamed or removed.
 
 use std::fs;
@@ -6,12 +6,12 @@ use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, fdatasync, fsync};
+use keystead_platform as platform;
 use rustix::io::{Errno, pwritev};
 
 use super::files::{File, Files};
 
-/// Linux's limit for the slices of one write call (`UIO_MAXIOV`).
+/// The limit for the slices of one write call (`IOV_MAX`), on Linux and on macOS.
 const SLICES_PER_CALL: usize = 1024;
 
 /// A directory of the file system.
@@ -33,7 +33,7 @@ impl Disk {
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty())
         {
-            fsync(fs::File::open(parent)?)?;
+            platform::sync_dir(parent)?;
         }
         Ok(Disk {
             path: path.to_path_buf(),
@@ -81,7 +81,7 @@ impl Files for Disk {
     }
 
     fn sync_dir(&self) -> io::Result<()> {
-        Ok(fsync(&self.directory)?)
+        platform::sync_all(&self.directory)
     }
 }
 
@@ -112,18 +112,18 @@ impl File for fs::File {
     }
 
     fn reserve(&self, len: u64) -> io::Result<()> {
-        match fallocate(self, FallocateFlags::KEEP_SIZE, 0, len) {
-            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
-            Err(error) => Err(error.into()),
+        match platform::reserve(self, len) {
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(()),
+            reserved => reserved,
         }
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        Ok(fdatasync(self)?)
+        platform::sync_data(self)
     }
 
     fn settle(&self) -> io::Result<()> {
-        fdatasync(self)?;
-        Ok(fadvise(self, 0, None, Advice::DontNeed)?)
+        platform::sync_data(self)?;
+        platform::drop_cached_pages(self)
     }
 }

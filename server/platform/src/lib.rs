@@ -1,0 +1,27 @@
+//! What the member and the command line do differently on Linux and macOS. No other crate of the server asks which system it
+//! runs on.
+//!
+//! The public functions state what holds on every system. `linux.rs` and `macos.rs` make the calls, under the same names and
+//! in the same order. `portable.rs` holds the parts of `macos.rs` that are plain POSIX, so that Linux can test them.
+
+mod clock;
+mod files;
+#[cfg_attr(target_os = "linux", path = "linux.rs")]
+#[cfg_attr(target_os = "macos", path = "macos.rs")]
+mod os;
+#[cfg(any(target_os = "macos", test))]
+mod portable;
+mod process;
+mod sockets;
+mod usage;
+
+pub use clock::{time_awake, time_since_boot};
+pub use files::{
+    SYNCHRONOUS_WRITES_ARE_DURABLE, abandon_pipe, allocate, drop_cached_pages, overwrite_in_place,
+    reserve, sync_all, sync_data, sync_dir,
+};
+pub use process::{
+    lower_priority, open_file_limit, process_usage, raise_open_file_limit, stop_with_this_thread,
+};
+pub use sockets::{is_option_of_reset_socket, unix_socket_address};
+pub use usage::ProcessUsage;

@@ -1,0 +1,84 @@
+//! This process, its threads and the programs that it starts: limits, priority and usage.
+
+use std::io;
+use std::process::Command;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::os;
+use crate::usage::ProcessUsage;
+
+/// The limit on open files. `None` if there is none.
+pub fn open_file_limit() -> Option<u64> {
+    getrlimit(Resource::Nofile).current
+}
+
+/// Raises the limit on open files as far as the system allows, as every Go program does.
+pub fn raise_open_file_limit() {
+    let raised = highest(getrlimit(Resource::Nofile), os::most_open_files());
+    if let Err(error) = setrlimit(Resource::Nofile, raised) {
+        tracing::debug!(%error, "could not raise the limit on open files");
+    }
+}
+
+/// Sets the soft limit to the lower of the hard limit and the system's own. `None` stands for no limit.
+fn highest(limit: Rlimit, of_system: Option<u64>) -> Rlimit {
+    Rlimit {
+        current: limit.maximum.into_iter().chain(of_system).min(),
+        maximum: limit.maximum,
+    }
+}
+
+/// Lowers the priority of the calling thread, for work that is not urgent. This cannot be undone, and threads that it starts
+/// later may inherit it, so call it only on threads that are started for one task. They must not hold locks for which other
+/// threads wait.
+pub fn lower_priority() {
+    if let Err(error) = os::lower_priority() {
+        tracing::debug!(%error, "could not lower a thread's priority");
+    }
+}
+
+/// Reads what this process uses.
+///
+/// # Errors
+/// The system does not tell, as on Linux without `/proc`.
+pub fn process_usage() -> io::Result<ProcessUsage> {
+    os::process_usage()
+}
+
+/// Makes the kernel send SIGTERM to the program when the thread that starts it ends. Does nothing on macOS, which cannot.
+pub fn stop_with_this_thread(command: &mut Command) {
+    os::stop_with_this_thread(command);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    #[test]
+    fn the_limit_on_open_files_rises_to_the_lower_of_two_limits() {
+        for (maximum, of_system, expected) in [
+            (Some(4096), None, Some(4096)),
+            (None, Some(10_240), Some(10_240)),
+            (Some(4096), Some(10_240), Some(4096)),
+            (Some(65_536), Some(10_240), Some(10_240)),
+            (None, None, None),
+        ] {
+            let current = Some(256);
+            let raised = highest(Rlimit { current, maximum }, of_system);
+            assert_eq!((raised.current, raised.maximum), (expected, maximum));
+        }
+    }
+
+    #[test]
+    fn the_usage_is_that_of_a_running_process() {
+        let usage = process_usage().expect("the system tells");
+        let age_secs = UNIX_EPOCH.elapsed().expect("later").as_secs_f64() - usage.start_secs;
+        assert!(age_secs.abs() < 86_400.0, "{usage:?}");
+        assert!(usage.resident_bytes > 100_000, "{usage:?}");
+        assert!(usage.virtual_bytes > usage.resident_bytes, "{usage:?}");
+        assert!(usage.open_files >= 3, "{usage:?}");
+    }
+}
