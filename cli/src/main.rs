@@ -28,6 +28,11 @@ use std::process::ExitCode;
 
 use command_error::{CommandError, Exit};
 
+/// musl's own allocator has one lock for all threads. docs/performance.md has what that costs a member.
+#[cfg(target_env = "musl")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The names of etcd's programs, which this one can stand in for.
 const ETCD_PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 /// The commands of `etcd` that run a proxy instead of a member.
