@@ -1,9 +1,13 @@
-# The C and C++ client for FetchContent and add_subdirectory: link keystead::keystead or keystead::static. Cargo builds the library.
+# The C and C++ client for FetchContent and add_subdirectory: link keystead::keystead or, on Linux, keystead::static. Cargo builds the library.
 cmake_minimum_required(VERSION 3.16)
 
 file(STRINGS bindings/c/include/keystead.h version REGEX "^#define KS_VERSION ")
 string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" version "${version}")
 project(keystead VERSION ${version} LANGUAGES C)
+
+if(WIN32)
+    message(FATAL_ERROR "On Windows, unpack a release's libkeystead archive and call find_package(keystead)")
+endif()
 
 set(KEYSTEAD_BUILT "" CACHE PATH "A directory with a libkeystead that cargo has built; then cargo does not run")
 
@@ -19,9 +23,27 @@ else()
     # It runs in every build, because only cargo knows whether the library is fresh.
     add_custom_target(keystead_cargo
         COMMAND "${KEYSTEAD_CARGO}" build --locked --profile dist -p keystead-c --target-dir "${PROJECT_BINARY_DIR}/cargo"
-        BYPRODUCTS "${built}/libkeystead.so" "${built}/libkeystead.a"
+        BYPRODUCTS "${built}/libkeystead${CMAKE_SHARED_LIBRARY_SUFFIX}" "${built}/libkeystead.a"
         WORKING_DIRECTORY "${PROJECT_SOURCE_DIR}"
         USES_TERMINAL VERBATIM)
+endif()
+
+include(bindings/c/packaging/keystead-targets.cmake)
+
+if(APPLE)
+    # Programs look the library up under this name.
+    set(shared "${PROJECT_BINARY_DIR}/libkeystead.${PROJECT_VERSION_MAJOR}.dylib")
+    add_custom_command(OUTPUT "${shared}"
+        COMMAND "${CMAKE_COMMAND}" -E copy "${built}/libkeystead.dylib" "${shared}"
+        DEPENDS "${built}/libkeystead.dylib"
+        VERBATIM)
+    add_custom_target(keystead_shared DEPENDS "${shared}")
+    _keystead_add_targets("${PROJECT_SOURCE_DIR}/bindings/c/include" "${shared}" "" GLOBAL)
+    # Without it, CMake could not know that the library needs an rpath before it is built.
+    set_target_properties(keystead::keystead PROPERTIES IMPORTED_SONAME "@rpath/libkeystead.${PROJECT_VERSION_MAJOR}.dylib")
+    add_dependencies(keystead_shared keystead_cargo)
+    add_dependencies(keystead::keystead keystead_shared)
+    return()
 endif()
 
 set(shared "${PROJECT_BINARY_DIR}/libkeystead.so.${PROJECT_VERSION_MAJOR}")
@@ -38,7 +60,6 @@ add_custom_command(OUTPUT "${static}"
     VERBATIM)
 add_custom_target(keystead_static DEPENDS "${static}")
 
-include(bindings/c/packaging/keystead-targets.cmake)
 _keystead_add_targets("${PROJECT_SOURCE_DIR}/bindings/c/include" "${shared}" "${static}" GLOBAL)
 add_dependencies(keystead_shared keystead_cargo)
 add_dependencies(keystead_static keystead_cargo)

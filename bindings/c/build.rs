@@ -3,7 +3,16 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    let major = std::env::var("CARGO_PKG_VERSION_MAJOR").expect("cargo sets it");
-    println!("cargo::rustc-cdylib-link-arg=-Wl,-soname,libkeystead.so.{major},-z,nodelete");
-    println!("cargo::rustc-cdylib-link-arg=-Wl,--wrap=socketpair,--wrap=fcntl");
+    let variable = |name| std::env::var(name).expect("cargo sets it");
+    let major = variable("CARGO_PKG_VERSION_MAJOR");
+    let link = |options: &str| println!("cargo::rustc-cdylib-link-arg=-Wl,{options}");
+    match variable("CARGO_CFG_TARGET_OS").as_str() {
+        "linux" => {
+            link(&format!("-soname,libkeystead.so.{major},-z,nodelete"));
+            link("--wrap=socketpair,--wrap=fcntl");
+        }
+        // macOS never unloads a library with thread-local variables.
+        "macos" => link(&format!("-install_name,@rpath/libkeystead.{major}.dylib")),
+        _ => {}
+    }
 }
