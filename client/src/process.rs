@@ -6,6 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::platform;
+
 /// The end of the year 9999. Many libraries cannot show later dates.
 const MAX_UNIX_SECS: u64 = 253_402_300_799;
 
@@ -48,10 +50,7 @@ impl Process {
     pub(crate) fn current(program: &str) -> Process {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         Process {
-            host: rustix::system::uname()
-                .nodename()
-                .to_string_lossy()
-                .into_owned(),
+            host: platform::host_name(),
             program: program.to_owned(),
             pid: std::process::id(),
             since: UNIX_EPOCH + Duration::from_secs(now.unwrap_or_default().as_secs()),

@@ -17,6 +17,13 @@ use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::RData;
 use hickory_resolver::system_conf::read_system_conf;
 
+/// Where the machine lists its name servers, for error texts.
+const SYSTEM_CONFIGURATION: &str = if cfg!(target_os = "linux") {
+    "/etc/resolv.conf"
+} else {
+    "the system's DNS settings"
+};
+
 /// A resolver for one set of name servers.
 pub struct Dns {
     resolver: TokioResolver,
@@ -31,7 +38,7 @@ impl Dns {
     /// The machine's DNS configuration cannot be read.
     pub fn new(nameservers: &[SocketAddr]) -> Result<Self, String> {
         let (config, mut options) = if nameservers.is_empty() {
-            read_system_conf().map_err(|error| format!("/etc/resolv.conf: {error}"))?
+            read_system_conf().map_err(|error| format!("{SYSTEM_CONFIGURATION}: {error}"))?
         } else {
             let servers = nameservers.iter().map(|address| {
                 let mut server = NameServerConfig::udp_and_tcp(address.ip());

@@ -3,11 +3,19 @@
 //!
 //! Certificates are judged by the rules of Go's `crypto/x509`, as in etcd; see `x509`.
 
+#![cfg_attr(
+    windows,
+    allow(dead_code, reason = "only `handshakes` uses parts of the acceptor")
+)]
+
 mod acceptor;
 mod client_stream;
 mod connector;
+mod file_version;
 mod files;
 mod handshake_error;
+// It accepts connections for the server, which does not run on Windows.
+#[cfg(unix)]
 mod handshakes;
 mod peer_address;
 mod pem;
@@ -23,6 +31,7 @@ pub use acceptor::{Acceptor, ClientIdentity, ServerStream, Session};
 pub use client_stream::ClientStream;
 pub use connector::{Connector, ConnectorSettings, Trust};
 pub use handshake_error::is_plain_text;
+#[cfg(unix)]
 pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket};
 pub use protocol::{CipherSuite, Protocols, Version};
 pub use settings::{Allowed, KeyPair, Settings};

@@ -1,10 +1,10 @@
 //! A value that is read from files, and read again when one of them changes.
 
-use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::file_version::FileVersion;
 
 /// Every access checks the files' metadata, which costs one system call per file.
 ///
@@ -17,21 +17,11 @@ pub(crate) struct Reload<T> {
 }
 
 struct Last<T> {
-    seen: Vec<Option<Identity>>,
+    seen: Vec<Option<FileVersion>>,
     /// Whether `value` is from the files that were seen. If not, every access tries again: the cause, such as too many
     /// open files, may pass without a change of the files.
     is_current: bool,
     value: Arc<T>,
-}
-
-/// The metadata that shows whether a file has changed.
-#[derive(PartialEq, Eq)]
-struct Identity {
-    device: u64,
-    inode: u64,
-    size: u64,
-    modified: (i64, i64),
-    changed: (i64, i64),
 }
 
 impl<T> Reload<T> {
@@ -44,7 +34,7 @@ impl<T> Reload<T> {
         read: impl Fn() -> io::Result<T> + Send + Sync + 'static,
     ) -> io::Result<Self> {
         // Read the metadata first, so that a change during `read` is noticed later.
-        let seen = identities(&files);
+        let seen = versions(&files);
         let value = Arc::new(read()?);
         Ok(Self {
             files,
@@ -59,7 +49,7 @@ impl<T> Reload<T> {
 
     /// Returns the value of the current files.
     pub(crate) fn get(&self) -> Arc<T> {
-        let seen = identities(&self.files);
+        let seen = versions(&self.files);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if last.seen != seen || !last.is_current {
             let read = (self.read)();
@@ -81,24 +71,14 @@ impl<T> Reload<T> {
     }
 }
 
-fn identities(files: &[PathBuf]) -> Vec<Option<Identity>> {
-    files.iter().map(|file| identity(file)).collect()
-}
-
-/// Returns None if the file is missing.
-fn identity(file: &Path) -> Option<Identity> {
-    let found = fs::metadata(file).ok()?;
-    Some(Identity {
-        device: found.dev(),
-        inode: found.ino(),
-        size: found.size(),
-        modified: (found.mtime(), found.mtime_nsec()),
-        changed: (found.ctime(), found.ctime_nsec()),
-    })
+fn versions(files: &[PathBuf]) -> Vec<Option<FileVersion>> {
+    files.iter().map(|file| FileVersion::of(file)).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

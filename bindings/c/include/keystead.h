@@ -36,6 +36,10 @@
  * Exit: atexit handlers and static destructors may make calls, and their locks are still held. Callbacks that were set up earlier stop before the
  * globals older than the first client are destroyed. Last, the library releases the remaining locks and sessions, which takes a second at
  * most; other threads that are waiting for a call stay blocked until the process has ended.
+ *
+ * Windows: paths are UTF-8, and ks_server_start fails. The DLL stays loaded after FreeLibrary. Never call it from DllMain or from the static
+ * destructors of a DLL. The locks are released at the exit only if the program uses a shared C runtime (/MD) and ends by exit or by returning
+ * from main; otherwise they expire.
  */
 
 /* This file is generated from the sources in bindings/c/src. */
@@ -2933,6 +2937,8 @@ ks_queue *ks_queue_new(ks_error **error);
 /**
  * The queue's file descriptor, which becomes readable when there are results. Only wait for it; never read from it or close it. -1 if the
  * queue was freed.
+ *
+ * On Windows it is a socket: cast it to `SOCKET` for `WSAPoll`, `select`, libuv or Qt.
  */
 int ks_queue_descriptor(ks_queue *queue);
 

@@ -1,12 +1,11 @@
 //! Reads arguments: bytes, texts, key ranges and option structs. Every pointer that a program passes is read here.
 
-use std::ffi::{CStr, OsStr, c_char};
+use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use keystead_facade::{Bytes, Error, KeyRange, Result, arguments};
+use keystead_facade::{Bytes, Error, KeyRange, Result, arguments, platform};
 
 /// Bytes with their length, which may contain zeros. In a result they are followed by a zero byte that `len` does not count, so that text can
 /// be printed with `%s`.
@@ -266,13 +265,14 @@ pub(crate) unsafe fn text(given: *const c_char, what: &str) -> Result<String> {
 ///
 /// # Safety
 /// As for [`optional_text`].
-pub(crate) unsafe fn path(path: *const c_char) -> Option<PathBuf> {
+pub(crate) unsafe fn path(path: *const c_char) -> Result<Option<PathBuf>> {
     if path.is_null() {
-        return None;
+        return Ok(None);
     }
     // SAFETY: the caller promises it.
     let path = unsafe { CStr::from_ptr(path) };
-    Some(OsStr::from_bytes(path.to_bytes()).into())
+    let read = platform::path_from_bytes(path.to_bytes()).map(Some);
+    read.ok_or_else(|| Error::invalid(format!("the path {path:?} is not UTF-8")))
 }
 
 /// An array of texts.

@@ -95,9 +95,9 @@ impl ks_check {
                 timeout: time(self.timeout_ms)?,
                 failure_threshold: given(self.failure_threshold),
                 success_threshold: given(self.success_threshold),
-                ca: path(self.ca),
-                cert: path(self.cert),
-                key: path(self.key),
+                ca: path(self.ca)?,
+                cert: path(self.cert)?,
+                key: path(self.key)?,
                 server_name: optional_text(self.server_name)?,
                 insecure_skip_verify: self.insecure_skip_verify.is_set(),
             })

@@ -17,7 +17,7 @@ enum Stage {
     Running(Op),
     /// A callback runs on this thread. A cancellation may wait for its end.
     Delivering {
-        thread: libc::pthread_t,
+        thread: usize,
         awaited: bool,
     },
     Ended,
@@ -76,7 +76,7 @@ impl Delivery {
 }
 
 /// Unlike `std::thread::current`, this works while the thread exits.
-fn this_thread() -> libc::pthread_t {
-    // SAFETY: it has no preconditions.
-    unsafe { libc::pthread_self() }
+fn this_thread() -> usize {
+    thread_local!(static MARK: u8 = const { 0 });
+    MARK.with(|mark| std::ptr::from_ref(mark).addr())
 }

@@ -1,8 +1,9 @@
 //! Errors, and the functions that keep panics inside this crate.
 
-use std::ffi::{c_char, c_int};
+use std::ffi::c_char;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use keystead_facade::platform::without_cancellation;
 use keystead_facade::{Error, ErrorKind, Outcome, Result};
 
 use crate::memory::{Arena, result};
@@ -158,17 +159,4 @@ pub(crate) unsafe fn now<T>(
 pub(crate) fn caught<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     without_cancellation(|| catch_unwind(AssertUnwindSafe(work)))
         .unwrap_or_else(|_| Err(Error::panicked()))
-}
-
-/// `pthread_cancel` unwinds the stack in a system call, which aborts the process if Rust code is on it.
-fn without_cancellation<T>(work: impl FnOnce() -> T) -> T {
-    const PTHREAD_CANCEL_DISABLE: c_int = 1;
-    unsafe extern "C" {
-        safe fn pthread_setcancelstate(state: c_int, before: &mut c_int) -> c_int;
-    }
-    let mut before = 0;
-    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &mut before);
-    let done = work();
-    pthread_setcancelstate(before, &mut 0);
-    done
 }

@@ -1,7 +1,7 @@
 //! The exit of the process, in two steps.
 //!
 //! 1. An `atexit` handler ends the callbacks that were set up before, because the program's globals are about to be destroyed.
-//! 2. After all exit handlers and static destructors, which may still make calls, the library's destructor releases the locks.
+//! 2. After all exit handlers and static destructors, which may still make calls, the library releases the locks.
 
 use std::cell::Cell;
 use std::sync::Once;
@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use keystead_facade::fork::OnePerProcess;
 use keystead_facade::locks::{Condvar, Mutex};
-use keystead_facade::runtime;
+use keystead_facade::{platform, runtime};
+
+use crate::last_exit_handler;
 
 /// How long each step waits for running callbacks.
 const CALLBACK_LIMIT: Duration = Duration::from_secs(1);
@@ -34,27 +36,23 @@ thread_local! {
     static EXITS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// A lower number runs later, and programs use numbers above 100.
-#[used]
-#[unsafe(link_section = ".fini_array.00100")]
-static DESTRUCTOR: extern "C" fn() = end_runtime;
-
 /// Installs the steps. Call it before the library starts a thread.
 pub(crate) fn prepare() {
     PREPARED.call_once(|| {
-        // A linker takes only those objects from an archive that are referred to.
-        std::hint::black_box(&DESTRUCTOR);
-        // SAFETY: the handler may run at any time. Without memory it is not registered, and the second step does its work.
-        let _ = unsafe { libc::atexit(end_callbacks) };
+        last_exit_handler::set(end_runtime);
+        // If it cannot be registered, the second step does its work.
+        platform::at_exit(end_callbacks);
     });
 }
 
 extern "C" fn end_callbacks() {
-    advance(EXITING);
+    if !platform::exit_has_ended_threads() {
+        advance(EXITING);
+    }
 }
 
-extern "C" fn end_runtime() {
-    if PREPARED.is_completed() {
+fn end_runtime() {
+    if !platform::exit_has_ended_threads() {
         EXITS.set(true);
         advance(ENDED);
         runtime::shut_down();

@@ -30,6 +30,7 @@ mod exit;
 mod handles;
 mod job;
 mod kv;
+mod last_exit_handler;
 mod lease;
 mod lock;
 mod logs;
@@ -43,6 +44,7 @@ mod resolver;
 mod server;
 mod services;
 mod session;
+#[cfg(target_os = "linux")]
 mod signal_pipe;
 mod stm;
 mod txn;

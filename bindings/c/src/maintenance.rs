@@ -206,7 +206,7 @@ pub unsafe extern "C" fn ks_save_snapshot(
 ) -> *mut ks_call {
     // SAFETY: the program passes a valid path, as the header says.
     prepare(|| unsafe {
-        let file = path(file).ok_or_else(|| Error::invalid("the path is NULL"))?;
+        let file = path(file)?.ok_or_else(|| Error::invalid("the path is NULL"))?;
         Ok(handles::get(client)?.save_snapshot(file))
     })
 }

@@ -73,6 +73,8 @@ pub unsafe extern "C" fn ks_queue_new(error: *mut *mut ks_error) -> *mut ks_queu
 
 /// The queue's file descriptor, which becomes readable when there are results. Only wait for it; never read from it or close it. -1 if the
 /// queue was freed.
+///
+/// On Windows it is a socket: cast it to `SOCKET` for `WSAPoll`, `select`, libuv or Qt.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_queue_descriptor(queue: *mut ks_queue) -> c_int {
     handles::with(queue, |queue| queue.completions().descriptor()).unwrap_or(-1)

@@ -51,8 +51,8 @@ pub unsafe extern "C" fn ks_server_start(
             let given = crate::arguments::options(options)?;
             let defaults = ServerOptions::default();
             let server = Server::new(ServerOptions {
-                directory: path(given.directory),
-                binary: path(given.binary),
+                directory: path(given.directory)?,
+                binary: path(given.binary)?,
                 arguments: texts(given.arguments, given.arguments_len)?,
                 start_timeout: time(given.start_timeout_ms)?.unwrap_or(defaults.start_timeout),
                 ..defaults

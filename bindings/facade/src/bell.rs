@@ -1,9 +1,13 @@
 //! A file descriptor that becomes readable when it is signalled, so that a thread or an event loop can wait for it
 //! together with other descriptors.
 
+use std::ffi::c_int;
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
+
+use rustix::event::{PollFd, PollFlags, poll};
+
+use crate::platform::{self, Wire};
 
 /// Wakes one waiting thread or event loop through a file descriptor. Any thread may signal it.
 #[derive(Debug)]
@@ -41,82 +45,23 @@ impl Bell {
             self.rung.swap(false, Ordering::AcqRel);
         }
     }
-}
 
-impl AsFd for Bell {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.wire.as_fd()
-    }
-}
-
-/// An eventfd.
-#[cfg(target_os = "linux")]
-#[derive(Debug)]
-struct Wire(OwnedFd);
-
-#[cfg(target_os = "linux")]
-impl Wire {
-    fn new() -> io::Result<Wire> {
-        use rustix::event::{EventfdFlags, eventfd};
-        Ok(Wire(eventfd(
-            0,
-            EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK,
-        )?))
+    /// Blocks until the descriptor is readable or a signal arrives.
+    pub(crate) fn wait(&self) {
+        let readable = self.wire.readable_end();
+        let _ = poll(&mut [PollFd::new(&readable, PollFlags::IN)], None);
     }
 
-    fn write(&self) {
-        // The write fails only when the counter would overflow; the descriptor is readable then anyway.
-        let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
+    /// The descriptor's number. On Windows it is a socket.
+    pub(crate) fn descriptor(&self) -> c_int {
+        platform::descriptor_number(self.wire.readable_end())
     }
 
-    /// Returns false when there was nothing to read.
-    fn read(&self) -> bool {
-        rustix::io::read(&self.0, &mut [0; 8]).is_ok()
-    }
-}
-
-#[cfg(target_os = "linux")]
-impl AsFd for Wire {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
-    }
-}
-
-/// A pipe, on systems without eventfd.
-#[cfg(not(target_os = "linux"))]
-#[derive(Debug)]
-struct Wire {
-    heard: OwnedFd,
-    rung: OwnedFd,
-}
-
-#[cfg(not(target_os = "linux"))]
-impl Wire {
-    fn new() -> io::Result<Wire> {
-        use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
-        let (heard, rung) = rustix::pipe::pipe()?;
-        for end in [&heard, &rung] {
-            fcntl_setfd(end, FdFlags::CLOEXEC)?;
-            ioctl_fionbio(end, true)?;
-        }
-        Ok(Wire { heard, rung })
-    }
-
-    fn write(&self) {
-        // The write fails when the pipe is full; the descriptor is readable then anyway.
-        let _ = rustix::io::write(&self.rung, &[1]);
-    }
-
-    /// Returns false when there was nothing to read.
-    fn read(&self) -> bool {
-        rustix::io::read(&self.heard, &mut [0; 8]).is_ok()
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-impl AsFd for Wire {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.heard.as_fd()
+    #[cfg(test)]
+    pub(crate) fn is_readable_within(&self, tv_sec: i64) -> bool {
+        let readable = self.wire.readable_end();
+        let limit = rustix::event::Timespec { tv_sec, tv_nsec: 0 };
+        poll(&mut [PollFd::new(&readable, PollFlags::IN)], Some(&limit)) == Ok(1)
     }
 }
 
@@ -124,8 +69,6 @@ impl AsFd for Wire {
 mod tests {
     use std::sync::atomic::AtomicUsize;
     use std::thread;
-
-    use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
     use super::*;
 
@@ -144,23 +87,12 @@ mod tests {
                 });
             }
             while done.load(Ordering::Relaxed) < 3 * EACH || bell.rung.load(Ordering::Relaxed) {
-                let limit = Timespec {
-                    tv_sec: 60,
-                    tv_nsec: 0,
-                };
-                let mut awaited = [PollFd::new(&bell, PollFlags::IN)];
-                let came = poll(&mut awaited, Some(&limit)).expect("poll succeeds");
-                assert_eq!(came, 1, "a signal was lost");
+                assert!(bell.is_readable_within(60), "a signal was lost");
                 bell.hush();
             }
         });
         // The descriptor does not stay readable.
         bell.hush();
-        let mut awaited = [PollFd::new(&bell, PollFlags::IN)];
-        let now = Timespec {
-            tv_sec: 0,
-            tv_nsec: 0,
-        };
-        assert_eq!(poll(&mut awaited, Some(&now)), Ok(0));
+        assert!(!bell.is_readable_within(0));
     }
 }

@@ -19,7 +19,8 @@ use tokio::time::{sleep, timeout};
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
 use crate::patience::Patience;
-use crate::runtime::{Inbox, WaitingThread, block_signals};
+use crate::platform::block_signals;
+use crate::runtime::{Inbox, WaitingThread};
 use crate::task::{Op, Value, Work};
 
 /// A client's first blocking requests run on the I/O thread, so a client that makes only a few needs no second connection. After two threads
@@ -146,9 +147,7 @@ impl SmallRuntime {
         let mut builder = Builder::new_current_thread();
         // Host names and TLS files need another thread for a moment.
         builder.max_blocking_threads(1).thread_name("keystead-io");
-        builder.on_thread_start(|| {
-            block_signals();
-        });
+        builder.on_thread_start(block_signals);
         builder
             .enable_all()
             .build()

@@ -266,6 +266,7 @@ mod tests {
     }
 
     /// Forks while a thread waits for the call. The child must get `Forked` and must not drop the call; the parent must get `Interrupted`.
+    #[cfg(unix)]
     fn forks_while_it_waits(call: impl FnOnce(BoxFuture<'static, Result<()>>) -> Call<()>) {
         let held = Arc::new(());
         let waits = {
@@ -300,11 +301,13 @@ mod tests {
     }
 
     #[test]
+    #[cfg(unix)]
     fn a_call_stays_with_the_parent_when_the_interrupt_handler_forks() {
         forks_while_it_waits(Call::new);
     }
 
     #[test]
+    #[cfg(unix)]
     fn a_request_stays_with_the_parent_when_the_interrupt_handler_forks() {
         forks_while_it_waits(request_of_this_thread);
     }

@@ -1,9 +1,9 @@
 //! The results of an event loop's calls: a queue with a file descriptor that is readable while the queue has results, so the loop wakes up
 //! once for many of them.
 
+use std::ffi::c_int;
 use std::fmt;
 use std::io;
-use std::os::fd::{AsFd as _, AsRawFd as _, RawFd};
 use std::sync::Arc;
 
 use keystead_client::locks::Mutex;
@@ -30,9 +30,15 @@ impl<C> Completions<C> {
         })
     }
 
-    /// The descriptor that is readable while there are results. It is closed when this is dropped. Never read from it.
-    pub fn descriptor(&self) -> RawFd {
-        self.bell.as_fd().as_raw_fd()
+    /// The descriptor that is readable while there are results. It is closed when this is dropped. Never read from it. On Windows it is
+    /// a socket.
+    pub fn descriptor(&self) -> c_int {
+        self.bell.descriptor()
+    }
+
+    /// Blocks until the descriptor is readable, for a thread without an event loop. A signal may end the wait early.
+    pub fn wait(&self) {
+        self.bell.wait();
     }
 
     /// Takes all results, without blocking. Afterwards the descriptor is not readable until there are new ones.
@@ -65,28 +71,16 @@ impl<C> fmt::Debug for Completions<C> {
 mod tests {
     use super::*;
 
-    fn is_readable(completions: &Completions<u64>) -> bool {
-        use rustix::event::{PollFd, PollFlags, poll};
-        // SAFETY: `completions` keeps the descriptor open.
-        let descriptor = unsafe { std::os::fd::BorrowedFd::borrow_raw(completions.descriptor()) };
-        let mut asked = [PollFd::new(&descriptor, PollFlags::IN)];
-        let now = rustix::event::Timespec {
-            tv_sec: 0,
-            tv_nsec: 0,
-        };
-        poll(&mut asked, Some(&now)).expect("it can be asked") == 1
-    }
-
     #[test]
     fn the_descriptor_is_readable_while_the_queue_has_results() {
         let completions = Completions::new().expect("there are descriptors");
-        assert!(!is_readable(&completions));
+        assert!(!completions.bell.is_readable_within(0));
         let first = completions.push(0).expect("the queue was empty");
         assert!(completions.push(1).is_none());
         first.ring();
-        assert!(is_readable(&completions));
+        assert!(completions.bell.is_readable_within(60));
         assert_eq!(completions.take(), [0, 1]);
-        assert!(!is_readable(&completions));
+        assert!(!completions.bell.is_readable_within(0));
         assert!(completions.take().is_empty());
     }
 }

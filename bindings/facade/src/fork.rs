@@ -6,18 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 
 use arc_swap::ArcSwapOption;
-use keystead_client as client;
+
+use crate::platform;
 
 static GENERATION: AtomicU64 = AtomicU64::new(0);
 
 extern "C" fn in_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
-    // Closes the child's copies of the sockets. The parent's connections stay open.
-    client::forget_descriptors(|descriptor| {
-        // SAFETY: the child has run nothing else since the fork, so the number still names the copied socket. The child never uses the
-        // object that owned it.
-        unsafe { libc::close(descriptor) };
-    });
 }
 
 /// The number of forks between the first process that used this library and this one. Objects with another generation belong to a parent
@@ -25,9 +20,8 @@ extern "C" fn in_child() {
 pub fn generation() -> u64 {
     static REGISTERED: Once = Once::new();
     REGISTERED.call_once(|| {
-        // SAFETY: the handler only changes atomics and closes descriptors, which a forked child may do. libc keeps a library loaded that
-        // has registered a handler.
-        unsafe { libc::pthread_atfork(None, None, Some(in_child)) };
+        // SAFETY: the handler only changes an atomic.
+        unsafe { platform::in_forked_child(in_child) };
     });
     GENERATION.load(Ordering::Relaxed)
 }
@@ -101,7 +95,7 @@ impl<T: Default> OnePerProcess<T> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use std::panic::{AssertUnwindSafe, catch_unwind};
     use std::sync::atomic::{AtomicBool, AtomicUsize};

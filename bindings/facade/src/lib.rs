@@ -11,6 +11,7 @@
 //! A thread that waits for a single request usually runs it itself, without the I/O thread (`blocking.rs`).
 //!
 //! [`runtime`] holds the process's one runtime, [`fork`] keeps forked children away from it, and [`logs`] holds the client's log records.
+//! [`platform`] has what differs between operating systems.
 //! Each other file covers one subject, such as locks; each method creates a call. `forwarded.rs` is generated: it has the
 //! methods that add nothing to the client's.
 //! This crate never touches an interpreter, a callback or a lock of a language.
@@ -48,7 +49,7 @@ mod lock;
 pub mod logs;
 mod maintenance;
 mod patience;
-mod program;
+pub mod platform;
 mod recipes;
 mod refused;
 mod registry;
@@ -86,11 +87,10 @@ pub use keystead_client::{
 };
 pub use keystead_client::{Granted, locks, serde_json};
 pub use lock::{Guard, Lock};
-pub use program::NoProgram;
 pub use recipes::{Barrier, Queue, RwLock, Semaphore};
 pub use refused::Refused;
 pub use registry::{Registration, Resolver};
-pub use server::{Server, ServerOptions, StartError};
+pub use server::{NoProgram, Server, ServerOptions, StartError};
 pub use session::Session;
 pub use stm::{Stm, StmRun};
 pub use task::Op;

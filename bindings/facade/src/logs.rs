@@ -2,9 +2,9 @@
 //! them to the language's own logging.
 
 use std::collections::VecDeque;
+use std::ffi::c_int;
 use std::fmt::{self, Write};
 use std::io;
-use std::os::fd::{AsFd as _, AsRawFd as _, RawFd};
 use std::sync::Once;
 use std::time::SystemTime;
 
@@ -91,11 +91,11 @@ pub fn next() -> Option<LogRecord> {
 ///
 /// # Errors
 /// The process has no free file descriptor.
-pub fn descriptor() -> io::Result<RawFd> {
+pub fn descriptor() -> io::Result<c_int> {
     WAITING.with(|waiting| {
         let mut queue = waiting.queue.lock();
         let bell = queue.bell.take().map_or_else(Bell::new, Ok)?;
-        Ok(queue.bell.insert(bell).as_fd().as_raw_fd())
+        Ok(queue.bell.insert(bell).descriptor())
     })
 }
 

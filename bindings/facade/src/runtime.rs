@@ -19,6 +19,7 @@ use tokio::runtime::{Builder, Handle, Runtime as Tokio};
 use crate::bell::Bell;
 use crate::error::{Error, Result};
 use crate::fork::{OnePerProcess, ProcessLocal};
+use crate::platform::{self, without_signals};
 use crate::task::Task;
 
 /// How long the runtime may take to revoke the clients' leases when the process exits.
@@ -79,14 +80,12 @@ pub fn stop() {
 /// Shuts the runtime down when the process exits normally, for languages that have no hook of their own.
 pub fn shut_down_at_exit() {
     extern "C" fn at_exit() {
-        shut_down();
+        if !platform::exit_has_ended_threads() {
+            shut_down();
+        }
     }
     static REGISTERED: Once = Once::new();
-    REGISTERED.call_once(|| {
-        // SAFETY: the handler may run at any time. The library is never unloaded, because its threads do not end.
-        // It fails only without memory; then leases end by themselves.
-        let _ = unsafe { libc::atexit(at_exit) };
-    });
+    REGISTERED.call_once(|| platform::at_exit(at_exit));
 }
 
 /// The runtime of this process. Starts it if necessary; a forked child starts its own.
@@ -277,28 +276,6 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
     let thread = std::thread::Builder::new().name(name.into());
     let spawned = without_signals(|| thread.spawn(work));
     spawned.map(drop).map_err(|error| Error::no_runtime(&error))
-}
-
-/// Starts a thread with all signals blocked, which its own threads inherit. Signals must reach the threads of the host program, because its
-/// handlers may rely on running there.
-fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
-    let before = block_signals();
-    let spawned = spawn();
-    // SAFETY: the signal set is valid and outlives the call.
-    unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, &before, std::ptr::null_mut()) };
-    spawned
-}
-
-/// Blocks all signals on this thread. Returns the previous signal mask.
-pub(crate) fn block_signals() -> libc::sigset_t {
-    // SAFETY: both signal sets are valid and outlive the calls.
-    unsafe {
-        let mut all = std::mem::zeroed();
-        let mut before = std::mem::zeroed();
-        libc::sigfillset(&mut all);
-        libc::pthread_sigmask(libc::SIG_SETMASK, &all, &mut before);
-        before
-    }
 }
 
 /// Runs the I/O thread.

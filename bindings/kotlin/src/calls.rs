@@ -2,13 +2,10 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::os::fd::BorrowedFd;
-use std::os::unix::net::UnixDatagram;
 use std::sync::{Arc, LazyLock};
 
 use keystead_facade::locks::Mutex;
 use keystead_facade::{Completions, Op, Result};
-use rustix::event::{PollFd, PollFlags, poll};
 
 use crate::arguments::Arguments;
 use crate::method::{Settled, Submit, caught};
@@ -21,8 +18,6 @@ struct Calls {
     running: Mutex<HashMap<i64, Op>>,
     /// Replies that do not come from the I/O thread, because it is not running.
     direct: Mutex<Vec<u8>>,
-    /// A datagram into the first socket wakes the thread that waits for replies.
-    wake: (UnixDatagram, UnixDatagram),
 }
 
 static CALLS: LazyLock<Calls> = LazyLock::new(|| {
@@ -31,14 +26,10 @@ static CALLS: LazyLock<Calls> = LazyLock::new(|| {
 
 impl Calls {
     fn new() -> io::Result<Calls> {
-        let wake = UnixDatagram::pair()?;
-        wake.0.set_nonblocking(true)?;
-        wake.1.set_nonblocking(true)?;
         Ok(Calls {
             replies: Arc::new(Completions::new()?),
             running: Mutex::default(),
             direct: Mutex::default(),
-            wake,
         })
     }
 }
@@ -85,27 +76,17 @@ pub(crate) fn interrupt() {
 
 fn reply_directly(token: i64, result: Result<()>) {
     Reply::write(&mut CALLS.direct.lock(), token, |_| result);
-    // It fails if the socket is full, which wakes the thread too.
-    let _ = CALLS.wake.0.send(&[0]);
+    CALLS.replies.wake();
 }
 
 /// Blocks until there are results and returns their replies. Results of cancelled calls are dropped.
 pub(crate) fn wait() -> Vec<u8> {
     let mut replies = Vec::new();
     while replies.is_empty() {
-        // SAFETY: `CALLS` is static, so the descriptor stays open.
-        let descriptor = unsafe { BorrowedFd::borrow_raw(CALLS.replies.descriptor()) };
-        let mut awaited = [
-            PollFd::new(&descriptor, PollFlags::IN),
-            PollFd::new(&CALLS.wake.1, PollFlags::IN),
-        ];
-        // A signal interrupts the wait, which then begins again.
-        let _ = poll(&mut awaited, None);
-        if !awaited[1].revents().is_empty() {
-            while CALLS.wake.1.recv(&mut [0]).is_ok() {}
-            replies.append(&mut CALLS.direct.lock());
-        }
+        CALLS.replies.wait();
         let mut settled = CALLS.replies.take();
+        // After `take`, which resets the signal: a reply that arrives later signals again.
+        replies.append(&mut CALLS.direct.lock());
         let mut running = CALLS.running.lock();
         settled.retain(|settled| running.remove(&settled.token).is_some());
         drop(running);

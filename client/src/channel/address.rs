@@ -8,6 +8,7 @@ use http::uri::{Authority, Scheme};
 
 use crate::endpoints::variable_of;
 use crate::error::{Error, Result};
+use crate::platform;
 
 /// The address of a member's client port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +48,9 @@ impl Address {
             Error::invalid(format!("endpoint {name:?}{origin}: {why}"))
         };
         if let Some(path) = name.strip_prefix("unix://").or(name.strip_prefix("unix:")) {
+            if let Some(why) = platform::NO_UNIX_SOCKETS {
+                return Err(refuse(why));
+            }
             if path.is_empty() {
                 return Err(refuse("the path of the socket is missing"));
             }
@@ -130,10 +134,11 @@ mod tests {
             assert_eq!(Address::parse(name)?.target, target, "{name}");
         }
         for name in ["unix:///run/etcd.sock", "unix:/run/etcd.sock"] {
-            assert_eq!(
-                Address::parse(name)?.target,
-                Target::Unix("/run/etcd.sock".into())
-            );
+            let target = Address::parse(name).map(|address| address.target);
+            match platform::NO_UNIX_SOCKETS {
+                None => assert_eq!(target?, Target::Unix("/run/etcd.sock".into())),
+                Some(why) => assert!(target.is_err_and(|error| error.message.contains(why))),
+            }
         }
         Ok(())
     }

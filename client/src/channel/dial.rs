@@ -4,21 +4,20 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream, lookup_host};
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::address::{Address, Target};
 use super::connection::Connection;
-use super::descriptors::RegisteredDescriptor;
 use super::keepalive::{Activity, Driver, Keepalive, PingBackoff};
 use super::socket::BufferedSocket;
 use super::tls::Encryption;
+use crate::platform::{self, public::RegisteredDescriptor};
 use crate::telemetry::{self, ConnectionEvent, Sink};
 
 /// HTTP/2 window of a stream: the most unread data that a stream may hold.
@@ -114,7 +113,7 @@ impl Dialler {
 pub(super) async fn open_socket(target: &Target, encryption: &Encryption) -> io::Result<Dialled> {
     match target {
         Target::Unix(path) => {
-            let socket = UnixStream::connect(path).await?;
+            let socket = platform::connect_unix(path).await?;
             let registered = RegisteredDescriptor::new(&socket);
             Ok(Dialled::new(socket, registered))
         }
@@ -125,7 +124,7 @@ pub(super) async fn open_socket(target: &Target, encryption: &Encryption) -> io:
         } => {
             let resolved = lookup_host((host.as_str(), *port)).await?;
             let socket = connect_first(resolved).await?;
-            let descriptor = socket.as_raw_fd();
+            let descriptor = platform::descriptor(&socket);
             // Only after the handshake, because a failed one closes the socket.
             let register = || RegisteredDescriptor::new(&descriptor);
             if *encrypted {
@@ -175,10 +174,17 @@ async fn handshake(
 
 /// The error for a failed TLS handshake. Ports without TLS answer it with text or close the connection.
 fn not_encrypted(error: io::Error) -> io::Error {
-    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     if keystead_tls::is_plain_text(&error) {
         io::Error::other("this port speaks plain text; use http://")
-    } else if [BrokenPipe, ConnectionReset, UnexpectedEof].contains(&error.kind()) {
+    } else if [
+        BrokenPipe,
+        ConnectionAborted,
+        ConnectionReset,
+        UnexpectedEof,
+    ]
+    .contains(&error.kind())
+    {
         io::Error::other(
             "the server ended the TLS handshake: the port may need http://, or be a peer port (clients use another, 2379 by default)",
         )
@@ -190,7 +196,8 @@ fn not_encrypted(error: io::Error) -> io::Error {
 /// The error for a port that serves something else. Keystead closes a client's connection to the peer port, etcd answers it
 /// with HTTP/1.1, and TLS servers answer plain text with an alert or close the connection.
 fn not_a_client_port(error: h2::Error) -> io::Error {
-    let closed = [io::ErrorKind::ConnectionReset, io::ErrorKind::BrokenPipe];
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset};
+    let closed = [BrokenPipe, ConnectionAborted, ConnectionReset];
     let was_closed = error.reason() == Some(h2::Reason::NO_ERROR)
         || error
             .get_io()

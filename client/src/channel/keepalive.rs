@@ -345,7 +345,7 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
     use super::*;
-    use crate::channel::descriptors::RegisteredDescriptor;
+    use crate::platform::public::RegisteredDescriptor;
 
     const KEEPALIVE: Keepalive = Keepalive {
         interval: Duration::from_secs(6),

@@ -16,7 +16,6 @@ mod address;
 mod auth;
 mod balancer;
 mod connection;
-pub mod descriptors;
 mod dial;
 mod failure;
 mod frame;

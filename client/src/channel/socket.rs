@@ -9,9 +9,9 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::descriptors::RegisteredDescriptor;
 use super::dial::Socket;
 use super::keepalive::Activity;
+use crate::platform::public::RegisteredDescriptor;
 
 /// The most bytes buffered between flushes.
 const MAX_BUFFERED_BYTES: usize = 64 << 10;

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -17,6 +16,7 @@ use super::without_leader;
 use crate::channel::{Receiver, rpc};
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
+use crate::platform;
 
 /// A snapshot ends with the SHA-256 of the preceding data.
 const DIGEST_BYTES: usize = 32;
@@ -110,7 +110,8 @@ impl Client {
 
     /// Saves a snapshot of the connected member to `path`, and calls `progress` after each part. The file appears at
     /// `path` only when it is complete, verified and synced to disk. After an error there is no file.
-    /// Only its owner may read it, because it holds all values and password hashes.
+    /// Only its owner may read it, because it holds all values and password hashes. On Windows it has the
+    /// permissions of its directory.
     ///
     /// # Errors
     /// `File`: the file cannot be written. `Corrupt`: the data does not match its digest. See [`Snapshot::next`] for
@@ -204,11 +205,7 @@ impl Unfinished {
     fn create(path: PathBuf) -> io::Result<Unfinished> {
         // A file left by an interrupted save would keep its mode. If it cannot be removed, `open` fails.
         let _ = fs::remove_file(&path);
-        let file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)?;
+        let file = platform::create_private(&path)?;
         Ok(Unfinished { path, file })
     }
 
@@ -218,7 +215,7 @@ impl Unfinished {
         let directory = name
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty());
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+        platform::sync_rename(&self.file, directory.unwrap_or(Path::new(".")))
     }
 }
 
@@ -285,6 +282,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(unix)]
     fn only_the_owner_may_read_a_snapshot_whatever_files_were_there() {
         use std::os::unix::fs::PermissionsExt as _;
         let directory = tempfile::tempdir().expect("a temporary directory");

@@ -2,14 +2,7 @@
 
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
-
-/// `CLOCK_BOOTTIME` includes the time during which the machine was suspended.
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const CLOCK: ClockId = ClockId::Boottime;
-/// On macOS the monotonic clock includes that time.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-const CLOCK: ClockId = ClockId::Monotonic;
+use crate::platform;
 
 /// A time on this clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,8 +10,7 @@ pub(crate) struct Moment(Duration);
 
 impl Moment {
     pub(crate) fn now() -> Moment {
-        let now = clock_gettime(CLOCK);
-        Moment(Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32))
+        Moment(platform::time_with_suspend())
     }
 
     pub(crate) fn after(self, wait: Duration) -> Moment {

@@ -11,9 +11,10 @@ pub(crate) const CLOSED: &str = "the server closed the connection before it answ
 /// Describes the failure of a connection.
 pub(crate) fn of(error: &io::Error) -> String {
     match error.kind() {
-        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => {
-            CLOSED.to_owned()
-        }
+        ErrorKind::ConnectionReset
+        | ErrorKind::ConnectionAborted
+        | ErrorKind::BrokenPipe
+        | ErrorKind::UnexpectedEof => CLOSED.to_owned(),
         ErrorKind::ConnectionRefused
         | ErrorKind::HostUnreachable
         | ErrorKind::NetworkUnreachable

@@ -1,40 +1,10 @@
 //! Finds the program of a member to start.
 
 use std::env;
-use std::fmt;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// There is no program to run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NoProgram {
-    /// `binary` or `KEYSTEAD_BIN` names none.
-    Named {
-        /// What named it.
-        by: &'static str,
-        /// The name.
-        path: PathBuf,
-    },
-    /// Nothing names one, and there is none on PATH.
-    Missing,
-}
-
-impl fmt::Display for NoProgram {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            NoProgram::Named { by, path } => {
-                write!(
-                    f,
-                    "{by} names no program that can be run: {}",
-                    path.display()
-                )
-            }
-            NoProgram::Missing => f.write_str(
-                "there is no keystead binary to start: set KEYSTEAD_BIN, or put keystead on PATH",
-            ),
-        }
-    }
-}
+use super::NoProgram;
 
 /// Finds the program: the chosen one, the one that `KEYSTEAD_BIN` names, the packaged one, or `keystead` on PATH.
 pub(crate) fn find(chosen: Option<&Path>, packaged: Option<&Path>) -> Result<PathBuf, NoProgram> {

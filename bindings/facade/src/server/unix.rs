@@ -22,9 +22,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
-use crate::error::Error;
+use super::program::find;
+use super::{ServerOptions, StartError};
 use crate::fork::ProcessLocal;
-use crate::program::{NoProgram, find};
 
 /// How long a stopping member may take before it is killed. It finishes running calls for two seconds, then flushes its data.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
@@ -36,77 +36,8 @@ const TEMPORARY: [&str; 2] = [
     "--wal-segment-bytes=8388608",
     "--unflushed-limit-bytes=33554432",
 ];
-/// The path of a Unix socket may have at most 107 bytes.
+/// The path of a Unix socket may have at most 107 bytes, and 103 on macOS.
 const LONGEST_DIRECTORY: usize = 80;
-
-/// How to start a member.
-#[derive(Clone, Debug)]
-pub struct ServerOptions {
-    /// The data directory, which is kept afterwards. By default a temporary one, which is deleted at the end.
-    pub directory: Option<PathBuf>,
-    /// The program to run. By default the first of: the environment variable `KEYSTEAD_BIN`, `packaged`, `keystead` on PATH. A program named
-    /// `etcd` is started with etcd's flags; it keeps running if this process is killed.
-    pub binary: Option<PathBuf>,
-    /// A program that came with the language's package.
-    pub packaged: Option<PathBuf>,
-    /// More arguments for `keystead serve`. They override those that this file passes.
-    pub arguments: Vec<String>,
-    /// More environment variables. The member does not inherit this process's `ETCD_*` variables, which would set its flags.
-    pub environment: Vec<(String, String)>,
-    /// How long the start may take.
-    pub start_timeout: Duration,
-}
-
-impl Default for ServerOptions {
-    fn default() -> ServerOptions {
-        ServerOptions {
-            directory: None,
-            binary: None,
-            packaged: None,
-            arguments: Vec::new(),
-            environment: Vec::new(),
-            start_timeout: Duration::from_secs(60),
-        }
-    }
-}
-
-/// Why a member did not start. Its process has ended.
-#[derive(Debug)]
-pub enum StartError {
-    /// There is no program to run.
-    NoProgram(NoProgram),
-    /// The member exited, or was not ready in time.
-    Failed {
-        /// What happened.
-        reason: String,
-        /// What the member logged.
-        log: String,
-    },
-    /// The caller interrupted the start.
-    Interrupted,
-    /// This process is a fork of the one that created the server.
-    Forked,
-    /// A system call failed.
-    Io(io::Error),
-}
-
-impl From<io::Error> for StartError {
-    fn from(error: io::Error) -> StartError {
-        StartError::Io(error)
-    }
-}
-
-impl From<StartError> for Error {
-    fn from(error: StartError) -> Error {
-        match error {
-            StartError::NoProgram(missing) => Error::file(missing.to_string()),
-            StartError::Failed { reason, log } => Error::file(format!("{reason}; its log:\n{log}")),
-            StartError::Interrupted => Error::interrupted(),
-            StartError::Forked => Error::forked(),
-            StartError::Io(error) => Error::file(format!("no member could be started: {error}")),
-        }
-    }
-}
 
 /// A Keystead member: a process on two free ports of the loopback interface.
 ///
@@ -430,7 +361,12 @@ impl ReservedPort {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
         // The member sets this option too, so it can listen on the reserved port.
         socket.set_reuse_address(true)?;
-        let any = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0));
+        // On macOS the option lets two sockets share a port only if their addresses differ.
+        let address = match cfg!(target_os = "linux") {
+            true => Ipv4Addr::LOCALHOST,
+            false => Ipv4Addr::UNSPECIFIED,
+        };
+        let any = SocketAddr::V4(SocketAddrV4::new(address, 0));
         socket.bind(&any.into())?;
         let address = socket.local_addr()?.as_socket_ipv4();
         Ok(ReservedPort {

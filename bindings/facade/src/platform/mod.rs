@@ -1,0 +1,61 @@
+//! What the bindings do differently on each operating system: forks, signals, the exit of the process, and the descriptor that wakes an
+//! event loop. `unix.rs` and `windows.rs` define the same names, and so do the three kinds of `Wire`.
+
+#[cfg(target_os = "linux")]
+mod eventfd;
+#[cfg(any(windows, test))]
+mod loopback;
+#[cfg(all(unix, any(not(target_os = "linux"), test)))]
+mod pipe;
+#[cfg_attr(unix, path = "unix.rs")]
+#[cfg_attr(windows, path = "windows.rs")]
+mod system;
+
+#[cfg(target_os = "linux")]
+pub(crate) use eventfd::Wire;
+#[cfg(windows)]
+pub(crate) use loopback::Wire;
+#[cfg(all(unix, not(target_os = "linux")))]
+pub(crate) use pipe::Wire;
+pub use system::{at_exit, exit_has_ended_threads, path_from_bytes, without_cancellation};
+pub(crate) use system::{block_signals, descriptor_number, in_forked_child, without_signals};
+
+#[cfg(test)]
+mod tests {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+    use rustix::fd::BorrowedFd;
+
+    fn is_readable_within(descriptor: BorrowedFd<'_>, tv_sec: i64) -> bool {
+        let mut awaited = [PollFd::new(&descriptor, PollFlags::IN)];
+        poll(&mut awaited, Some(&Timespec { tv_sec, tv_nsec: 0 })) == Ok(1)
+    }
+
+    /// Linux runs the wires of all systems.
+    macro_rules! test_wire {
+        ($test:ident, $wire:ty) => {
+            #[test]
+            fn $test() {
+                let wire = <$wire>::new().expect("there are descriptors");
+                for _ in 0..3 {
+                    assert!(!is_readable_within(wire.readable_end(), 0));
+                    assert!(!wire.read());
+                    wire.write();
+                    assert!(is_readable_within(wire.readable_end(), 60));
+                    assert!(wire.read());
+                }
+            }
+        };
+    }
+
+    #[cfg(target_os = "linux")]
+    test_wire!(
+        an_eventfd_is_readable_from_a_write_to_a_read,
+        super::eventfd::Wire
+    );
+    #[cfg(unix)]
+    test_wire!(a_pipe_is_readable_from_a_write_to_a_read, super::pipe::Wire);
+    test_wire!(
+        a_loopback_socket_is_readable_from_a_write_to_a_read,
+        super::loopback::Wire
+    );
+}

@@ -1,0 +1,93 @@
+//! The bindings' system calls on Linux and macOS.
+
+use std::ffi::{OsStr, c_int};
+use std::os::fd::{AsRawFd as _, BorrowedFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+
+/// Runs `handler` when the process exits normally, before the handlers that were registered earlier. Without memory it is not registered.
+pub fn at_exit(handler: extern "C" fn()) {
+    // SAFETY: the handler is safe to call at any time. The libraries of the bindings are never unloaded.
+    unsafe { libc::atexit(handler) };
+}
+
+/// Whether the exit has already ended all other threads. Here they run until the last handler has returned.
+pub fn exit_has_ended_threads() -> bool {
+    false
+}
+
+/// Runs `handler` in the child after each `fork`, once the child's copies of the client's sockets are closed. The parent's connections
+/// stay open.
+///
+/// # Safety
+/// `handler` may only do what a signal handler may do.
+pub(crate) unsafe fn in_forked_child(handler: extern "C" fn()) {
+    extern "C" fn close_sockets() {
+        keystead_client::forget_descriptors(|descriptor| {
+            // SAFETY: the child has run nothing else since the fork, so the number still names the copied socket. The child never uses
+            // the object that owned it.
+            unsafe { libc::close(descriptor) };
+        });
+    }
+    // SAFETY: a forked child may close descriptors, and the caller vouches for `handler`. libc keeps a library loaded that has
+    // registered a handler.
+    unsafe {
+        libc::pthread_atfork(None, None, Some(close_sockets));
+        libc::pthread_atfork(None, None, Some(handler));
+    }
+}
+
+/// Starts a thread with all signals blocked, which its own threads inherit. Signals must reach the threads of the host program, because its
+/// handlers may rely on running there.
+pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
+    let before = replace_signal_mask(&all_signals());
+    let spawned = spawn();
+    replace_signal_mask(&before);
+    spawned
+}
+
+/// Blocks all signals on this thread.
+pub(crate) fn block_signals() {
+    replace_signal_mask(&all_signals());
+}
+
+fn all_signals() -> libc::sigset_t {
+    // SAFETY: a signal set is plain data, and outlives the call.
+    unsafe {
+        let mut all = std::mem::zeroed();
+        libc::sigfillset(&mut all);
+        all
+    }
+}
+
+fn replace_signal_mask(mask: &libc::sigset_t) -> libc::sigset_t {
+    // SAFETY: both signal sets are valid and outlive the call.
+    unsafe {
+        let mut before = std::mem::zeroed();
+        libc::pthread_sigmask(libc::SIG_SETMASK, mask, &mut before);
+        before
+    }
+}
+
+/// Keeps `pthread_cancel` out of `work`. It unwinds the stack in a system call, which aborts the process if Rust code is on it.
+pub fn without_cancellation<T>(work: impl FnOnce() -> T) -> T {
+    const PTHREAD_CANCEL_DISABLE: c_int = if cfg!(target_vendor = "apple") { 0 } else { 1 };
+    unsafe extern "C" {
+        safe fn pthread_setcancelstate(state: c_int, before: &mut c_int) -> c_int;
+    }
+    let mut before = 0;
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &mut before);
+    let done = work();
+    pthread_setcancelstate(before, &mut 0);
+    done
+}
+
+/// The number that an event loop waits for.
+pub(crate) fn descriptor_number(descriptor: BorrowedFd<'_>) -> c_int {
+    descriptor.as_raw_fd()
+}
+
+/// The path that a C program means by these bytes. Here all bytes are valid.
+pub fn path_from_bytes(path: &[u8]) -> Option<PathBuf> {
+    Some(OsStr::from_bytes(path).into())
+}

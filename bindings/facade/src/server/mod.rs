@@ -1,0 +1,116 @@
+//! A Keystead member for scripts and tests: its options, and why it may not start. `unix.rs` runs it; `windows.rs` refuses to.
+
+#[cfg(unix)]
+mod program;
+#[cfg_attr(unix, path = "unix.rs")]
+#[cfg_attr(windows, path = "windows.rs")]
+mod system;
+
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub use system::Server;
+
+use crate::error::Error;
+
+/// How to start a member.
+#[derive(Clone, Debug)]
+pub struct ServerOptions {
+    /// The data directory, which is kept afterwards. By default a temporary one, which is deleted at the end.
+    pub directory: Option<PathBuf>,
+    /// The program to run. By default the first of: the environment variable `KEYSTEAD_BIN`, `packaged`, `keystead` on PATH. A program named
+    /// `etcd` is started with etcd's flags; it keeps running if this process is killed.
+    pub binary: Option<PathBuf>,
+    /// A program that came with the language's package.
+    pub packaged: Option<PathBuf>,
+    /// More arguments for `keystead serve`. They override those that the server passes itself.
+    pub arguments: Vec<String>,
+    /// More environment variables. The member does not inherit this process's `ETCD_*` variables, which would set its flags.
+    pub environment: Vec<(String, String)>,
+    /// How long the start may take.
+    pub start_timeout: Duration,
+}
+
+impl Default for ServerOptions {
+    fn default() -> ServerOptions {
+        ServerOptions {
+            directory: None,
+            binary: None,
+            packaged: None,
+            arguments: Vec::new(),
+            environment: Vec::new(),
+            start_timeout: Duration::from_secs(60),
+        }
+    }
+}
+
+/// Why a member did not start. Its process has ended.
+#[derive(Debug)]
+pub enum StartError {
+    /// There is no program to run.
+    NoProgram(NoProgram),
+    /// The member exited, or was not ready in time.
+    Failed {
+        /// What happened.
+        reason: String,
+        /// What the member logged.
+        log: String,
+    },
+    /// The caller interrupted the start.
+    Interrupted,
+    /// This process is a fork of the one that created the server.
+    Forked,
+    /// A system call failed.
+    Io(io::Error),
+}
+
+impl From<io::Error> for StartError {
+    fn from(error: io::Error) -> StartError {
+        StartError::Io(error)
+    }
+}
+
+impl From<StartError> for Error {
+    fn from(error: StartError) -> Error {
+        match error {
+            StartError::NoProgram(missing) => Error::file(missing.to_string()),
+            StartError::Failed { reason, log } => Error::file(format!("{reason}; its log:\n{log}")),
+            StartError::Interrupted => Error::interrupted(),
+            StartError::Forked => Error::forked(),
+            StartError::Io(error) => Error::file(format!("no member could be started: {error}")),
+        }
+    }
+}
+
+/// There is no program to run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoProgram {
+    /// `binary` or `KEYSTEAD_BIN` names none.
+    Named {
+        /// What named it.
+        by: &'static str,
+        /// The name.
+        path: PathBuf,
+    },
+    /// Nothing names one, and there is none on PATH.
+    Missing,
+}
+
+impl fmt::Display for NoProgram {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NoProgram::Named { by, path } => {
+                write!(
+                    f,
+                    "{by} names no program that can be run: {}",
+                    path.display()
+                )
+            }
+            NoProgram::Missing => f.write_str(
+                "there is no keystead binary to start: set KEYSTEAD_BIN, or put keystead on PATH",
+            ),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The client's system calls on Linux and macOS.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsRawFd as _, RawFd};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
+use tokio::net::{TcpStream, UnixStream};
+
+/// Why endpoints cannot be Unix sockets here. `None` if they can.
+pub const NO_UNIX_SOCKETS: Option<&str> = None;
+
+/// Reads a clock that continues while the machine is suspended and cannot be set.
+pub fn time_with_suspend() -> Duration {
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    const CLOCK: ClockId = ClockId::Boottime;
+    // On macOS the monotonic clock includes the time asleep.
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    const CLOCK: ClockId = ClockId::Monotonic;
+    let now = clock_gettime(CLOCK);
+    Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32)
+}
+
+/// The name of this machine.
+pub fn host_name() -> String {
+    let system = rustix::system::uname();
+    system.nodename().to_string_lossy().into_owned()
+}
+
+/// Connects to a Unix socket.
+pub async fn connect_unix(path: &Path) -> io::Result<UnixStream> {
+    UnixStream::connect(path).await
+}
+
+/// The number by which the system knows a socket.
+pub fn descriptor(socket: &TcpStream) -> RawFd {
+    socket.as_raw_fd()
+}
+
+/// Creates a file that only its owner may read. Fails if it exists.
+pub fn create_private(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Makes the renaming of `file` into `directory` survive a power cut.
+pub fn sync_rename(_file: &File, directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}

@@ -1,0 +1,76 @@
+//! The client's system calls on Windows.
+
+use std::fs::File;
+use std::io;
+use std::os::windows::io::{AsRawSocket as _, RawSocket};
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use windows_sys::Win32::System::Performance::{QueryPerformanceCounter, QueryPerformanceFrequency};
+use windows_sys::Win32::System::SystemInformation::{
+    ComputerNamePhysicalDnsHostname, GetComputerNameExW,
+};
+
+/// Why endpoints cannot be Unix sockets here. `None` if they can.
+pub const NO_UNIX_SOCKETS: Option<&str> =
+    Some("Unix sockets are not supported on Windows; use http:// or https://");
+
+/// Reads a clock that continues while the machine is suspended and cannot be set. The performance counter includes
+/// standby and hibernation.
+pub fn time_with_suspend() -> Duration {
+    let (mut ticks, mut per_sec) = (0, 0);
+    // SAFETY: each call writes one number. Neither can fail.
+    unsafe {
+        QueryPerformanceCounter(&mut ticks);
+        QueryPerformanceFrequency(&mut per_sec);
+    }
+    let (ticks, per_sec) = (ticks.unsigned_abs(), per_sec.unsigned_abs());
+    let nanos = u128::from(ticks % per_sec) * 1_000_000_000 / u128::from(per_sec);
+    Duration::new(ticks / per_sec, nanos as u32)
+}
+
+/// The name of this machine. Empty if Windows does not report it.
+pub fn host_name() -> String {
+    // A name in DNS has at most 255 characters.
+    let mut name = [0; 256];
+    let mut len = name.len() as u32;
+    // SAFETY: `name` has room for `len` characters.
+    match unsafe {
+        GetComputerNameExW(ComputerNamePhysicalDnsHostname, name.as_mut_ptr(), &mut len)
+    } {
+        0 => String::new(),
+        _ => String::from_utf16_lossy(&name[..len as usize]),
+    }
+}
+
+/// Always fails: see [`NO_UNIX_SOCKETS`].
+pub async fn connect_unix(_path: &Path) -> io::Result<TcpStream> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// The number by which the system knows a socket.
+pub fn descriptor(socket: &TcpStream) -> RawSocket {
+    socket.as_raw_socket()
+}
+
+/// Creates a file, which inherits the permissions of its directory. Fails if it exists.
+pub fn create_private(path: &Path) -> io::Result<File> {
+    File::create_new(path)
+}
+
+/// Makes the renaming of `file` into `directory` survive a power cut. Windows flushes a name with its file.
+pub fn sync_rename(file: &File, _directory: &Path) -> io::Result<()> {
+    file.sync_all()
+}
+
+/// On Unix, marks a socket that a forked child must close. Windows has no `fork`.
+#[derive(Debug)]
+pub struct RegisteredDescriptor(());
+
+impl RegisteredDescriptor {
+    /// Does nothing.
+    pub fn new<S>(_socket: &S) -> RegisteredDescriptor {
+        RegisteredDescriptor(())
+    }
+}
