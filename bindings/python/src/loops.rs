@@ -16,6 +16,7 @@ use crate::errors::to_exception;
 #[pyclass(frozen, module = "keystead._native")]
 pub(crate) struct Loop {
     completions: Arc<Completions<Settled>>,
+    /// No Python code may run while it is held: the garbage collector would wait for a thread that waits for this lock.
     waiting: Mutex<Waiting>,
 }
 
@@ -47,10 +48,16 @@ impl Loop {
         let mut waiting = self.waiting.lock();
         let token = waiting.next_token;
         waiting.next_token += 1;
-        let op = call.submit(&self.completions, token);
-        let op = op.map_err(|error| to_exception(py, error))?;
-        waiting.futures.insert(token, (future, op));
-        Ok(token)
+        match call.submit(&self.completions, token) {
+            Ok(op) => {
+                waiting.futures.insert(token, (future, op));
+                Ok(token)
+            }
+            Err(error) => {
+                drop(waiting);
+                Err(to_exception(py, error))
+            }
+        }
     }
 
     /// Cancels a call.

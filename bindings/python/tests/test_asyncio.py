@@ -10,9 +10,19 @@ import uvloop
 import keystead
 
 
-@pytest.fixture(params=[asyncio, uvloop], ids=["asyncio", "uvloop"])
+class LoopWithoutReaders(asyncio.SelectorEventLoop):
+    """Like the default loop of Windows."""
+
+    def add_reader(self, *_):
+        raise NotImplementedError
+
+
+LOOPS = {"asyncio": asyncio.new_event_loop, "uvloop": uvloop.new_event_loop, "without readers": LoopWithoutReaders}
+
+
+@pytest.fixture(params=LOOPS)
 def runner(request):
-    with asyncio.Runner(loop_factory=request.param.new_event_loop) as runner:
+    with asyncio.Runner(loop_factory=LOOPS[request.param]) as runner:
         yield runner
 
 
@@ -127,3 +137,16 @@ async def test_a_watch_wakes_its_task(member, prefix):
                 break
         await writing
         assert keys == [f"k/{number:02}".encode() for number in range(100)]
+
+
+def test_the_thread_that_serves_a_loop_without_readers_ends_with_the_loop(keystead_member, prefix):
+    async def fly():
+        before = set(threading.enumerate())
+        async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+            await client.put("k", "v")
+        return [thread for thread in set(threading.enumerate()) - before if thread.name == "keystead-relay"]
+
+    with asyncio.Runner(loop_factory=LoopWithoutReaders) as runner:
+        [relay] = runner.run(fly())
+    relay.join(60)
+    assert not relay.is_alive()

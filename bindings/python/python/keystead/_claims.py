@@ -65,7 +65,8 @@ class Suspicion:
 def suspect(demand: Demand) -> Suspicion | None:
     """Checks whether the caller's own claims keep a lock from it. Sends nothing."""
     site = Site()
-    claims = tuple(_claims.get(_key(demand, site), ()))
+    # Another thread may withdraw a claim. Without the GIL, copying a set is atomic and iterating over it is not.
+    claims = _claims.get(_key(demand, site), set()).copy()
     own = [claim for claim in claims if claim.native.state[0] != "lost" and site.follows(claim.site)]
     return Suspicion(demand, site, own) if _exclude(own, demand) else None
 

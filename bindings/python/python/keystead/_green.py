@@ -10,7 +10,7 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from . import _native
+from . import _native, _platform
 from ._errors import Forked
 
 
@@ -203,4 +203,4 @@ def _in_child() -> None:
     _calls.clear()
 
 
-os.register_at_fork(after_in_child=_in_child)
+_platform.in_forked_child(_in_child)

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from time import sleep
 
-from . import _green, _native
+from . import _green, _native, _platform
 
 _logger = logging.getLogger("keystead")
 # Keeps Python from printing warnings to stderr in programs that have not set up logging.
@@ -100,4 +100,4 @@ def _in_child() -> None:
     _descriptor, _starting, _taking, started = None, threading.Lock(), None, False
 
 
-os.register_at_fork(after_in_child=_in_child)
+_platform.in_forked_child(_in_child)

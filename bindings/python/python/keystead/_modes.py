@@ -12,13 +12,12 @@ A shared method is annotated with the classes for threads, and with `Returns` or
 import asyncio
 import functools
 import inspect
-import os
 import sys
 import weakref
 from collections.abc import Coroutine
 from typing import Generic, NoReturn, TypeVar
 
-from . import _green, _log, _native
+from . import _green, _log, _native, _platform
 from ._claims import suspect
 from ._errors import KeysteadError
 
@@ -189,7 +188,7 @@ def _queue(loop):
     if entry is not None and entry[0]() is loop:
         return entry[1]
     queue = _native.Loop()
-    loop.add_reader(queue.fileno(), queue.drain)
+    _platform.drain_when_readable(loop, queue)
     number = id(loop)
 
     def forget(reference):
@@ -206,4 +205,4 @@ def _in_child():
     _queues = {}
 
 
-os.register_at_fork(after_in_child=_in_child)
+_platform.in_forked_child(_in_child)

@@ -1,10 +1,9 @@
 """Lets a forked child use the caches and resolvers of its parent."""
 
-import os
 from collections.abc import Callable
 from typing import Any
 
-from . import _green
+from . import _green, _platform
 from ._errors import Closed
 from ._modes import wait
 from ._native import Call
@@ -50,4 +49,4 @@ def _in_child() -> None:
     _forks += 1
 
 
-os.register_at_fork(after_in_child=_in_child)
+_platform.in_forked_child(_in_child)

@@ -94,6 +94,7 @@ class Server:
         Raises:
             FileNotFoundError: there is no binary. The message says how to get one.
             ServerStartError: the member exited or was not ready in time. The message has its log.
+            OSError: this is Windows, where the server does not run.
         """
         failed = self._launcher.start()
         if failed is not None:
