@@ -30,6 +30,8 @@
     <junit.version>5.14.4</junit.version>
     <java.release>17</java.release>
     <skipTests>false</skipTests>
+    <!-- packaging/release builds elsewhere, so that nothing of earlier builds gets into its jar. -->
+    <built>${project.basedir}/target</built>
   </properties>
 
   <dependencies>
@@ -84,6 +86,7 @@
   </dependencies>
 
   <build>
+    <directory>${built}</directory>
     <plugins>
       <plugin>
         <groupId>org.codehaus.mojo</groupId>

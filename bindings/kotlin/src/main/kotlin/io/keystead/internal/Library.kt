@@ -4,14 +4,22 @@ import com.sun.jna.Function
 import com.sun.jna.NativeLibrary
 import com.sun.jna.Platform
 import io.keystead.internal.uniffi.uniffiEnsureInitialized
+import java.io.File
 
-/** The native library in the jar. */
+/** The native library in the jar, which has a folder for each platform. */
 internal object Library {
     private const val NAME = "keystead_kotlin"
+    private val file = System.mapLibraryName(NAME)
+
+    /** JNA's name of the platform, such as `linux-x86-64`. JNA does not tell musl from glibc, so `linux-musl-x86-64` is our name. */
+    private val platform = if (runsOnMusl()) "linux-musl-${Platform.ARCH}" else Platform.RESOURCE_PREFIX
+    private val resource = "/$platform/$file"
 
     private val opened = lazy {
+        // JNA finds a plain name in its path or else in its own folder of the jar, and takes a name with a slash as a resource.
+        val name = if (platform == Platform.RESOURCE_PREFIX || inLibraryPath() != null) NAME else resource
         try {
-            NativeLibrary.getInstance(NAME, Library::class.java.classLoader)
+            NativeLibrary.getInstance(name, Library::class.java.classLoader)
         } catch (failure: LinkageError) {
             throw UnsatisfiedLinkError(advice(failure)).initCause(failure)
         }
@@ -29,16 +37,28 @@ internal object Library {
 
     fun function(name: String): Function = opened.value.getFunction(name)
 
-    private fun advice(cause: Throwable): String {
-        val platform = Platform.RESOURCE_PREFIX
-        val file = System.mapLibraryName(NAME)
-        if (Library::class.java.getResource("/$platform/$file") == null) {
+    /** Asks for the JVM's own loader, because a system with glibc may have musl installed too. */
+    private fun runsOnMusl(): Boolean =
+        Platform.isLinux() && runCatching { "/ld-musl-" in File("/proc/self/maps").readText() }.getOrDefault(false)
+
+    private fun inLibraryPath(): File? {
+        val directories = System.getProperty("jna.library.path")?.split(File.pathSeparator).orEmpty()
+        return directories.map { File(it, file) }.find { it.isFile }
+    }
+
+    private fun advice(failure: Throwable): String {
+        val cause = "The cause: ${failure.message ?: failure.cause}"
+        inLibraryPath()?.let { return "Keystead cannot load $it, which must be built for $platform. $cause" }
+        if (Library::class.java.getResource(resource) == null) {
             return "This jar of Keystead has no native library for $platform. Build the jar on that platform with `mvn install` in " +
                 "bindings/kotlin, or start Java with -Djna.library.path=DIRECTORY, a directory that has $file for it."
         }
-        return "Keystead cannot load its native library. It is unpacked into a temporary directory, which must be writable and not " +
-            "mounted noexec: start Java with -Djna.tmpdir=DIRECTORY to choose another. If the system has musl or an older glibc " +
-            "than the one that built the jar, build the jar there. The cause: ${cause.message ?: cause.cause}"
+        if ("GLIBC_" in cause) {
+            return "The glibc of this system is too old for Keystead's native library. Build the jar here with `mvn install` in " +
+                "bindings/kotlin. $cause"
+        }
+        return "Keystead cannot load its native library for $platform. It is unpacked into a temporary directory, which must be " +
+            "writable and not mounted noexec: start Java with -Djna.tmpdir=DIRECTORY to choose another. $cause"
     }
 }
 
