@@ -1,0 +1,122 @@
+# Tests every change on Linux, macOS and Windows. A tag `v*`, or a start by hand, also makes a release and uses it on each system.
+# The result is the artifact `release`; nothing is published.
+name: ci
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: { go-version: stable, cache: false }
+      - run: sudo apt-get update && sudo apt-get install -y dnsutils
+      - run: tests/run
+      - run: packaging/crates package
+
+  # tests/run needs Linux: network namespaces, FUSE, /proc and GNU's tools.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with: { python-version: "3.13" }
+      - run: cargo test --locked --lib --package=keystead-{client,dns,platform,probes}
+      - run: packaging/release --profile quick --assemble macos-aarch64
+      - run: tests/platforms/scenario target/packages macos-aarch64
+      - run: python3 tests/platforms/lock_example.py target/packages macos-aarch64
+
+  # No member runs on Windows, so these are tests that need none.
+  windows:
+    runs-on: windows-2025
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with: { python-version: "3.13" }
+      - run: cargo test --locked --lib --package=keystead-{client,dns,probes}
+      - run: cargo build --locked --package=keystead-{c,kotlin,python}
+
+  build:
+    if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
+    needs: [linux, macos, windows]
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { platform: linux-x86_64, target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04 }
+          - { platform: linux-aarch64, target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm }
+          - { platform: linux-musl-x86_64, target: x86_64-unknown-linux-musl, runner: ubuntu-24.04, apt: musl-tools }
+          - { platform: linux-musl-aarch64, target: aarch64-unknown-linux-musl, runner: ubuntu-24.04-arm, apt: musl-tools }
+          - { platform: macos-aarch64, target: aarch64-apple-darwin, runner: macos-15 }
+          - { platform: windows-x86_64, target: x86_64-pc-windows-gnu, runner: ubuntu-24.04, apt: gcc-mingw-w64-x86-64-posix }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with: { python-version: "3.13" }
+      - if: matrix.apt
+        run: sudo apt-get update && sudo apt-get install -y ${{ matrix.apt }}
+      - run: rustup target add ${{ matrix.target }}
+      - run: packaging/release ${{ matrix.platform }}
+      - if: matrix.platform != 'windows-x86_64'
+        run: tests/platforms/scenario target/packages ${{ matrix.platform }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: part-${{ matrix.platform }}
+          path: target/packages
+
+  assemble:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with: { pattern: part-*, path: target/parts }
+      # Two parts contain the Debian package that has no processor. Merged during the download, both would write it at once.
+      - run: mkdir target/packages && for part in target/parts/*; do cp "$part"/* target/packages; done
+      - run: packaging/release --assemble
+      - uses: actions/upload-artifact@v4
+        with: { name: release, path: target/packages }
+
+  use:
+    needs: assemble
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14t"]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, windows-2025]
+        include:
+          - { runner: ubuntu-24.04, platform: linux-x86_64 }
+          - { runner: ubuntu-24.04-arm, platform: linux-aarch64 }
+          - { runner: macos-15, platform: macos-aarch64 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - uses: actions/download-artifact@v5
+        with: { name: release, path: release }
+      - if: runner.os != 'Windows'
+        run: python tests/platforms/lock_example.py release ${{ matrix.platform }}
+      - if: runner.os == 'Windows'
+        run: python -m pip install --no-index --find-links release keystead && python -c 'import keystead'
