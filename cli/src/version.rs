@@ -7,7 +7,10 @@ pub fn text(reported: Option<&str>) -> String {
     format!(
         "etcd Version: {}\nGit SHA: none\nGo Version: none\nGo OS/Arch: {}/{}\nkeystead Version: {}\n",
         reported.unwrap_or(REPORTED_VERSION),
-        std::env::consts::OS,
+        match std::env::consts::OS {
+            "macos" => "darwin",
+            other => other,
+        },
         match std::env::consts::ARCH {
             "x86_64" => "amd64",
             "aarch64" => "arm64",

@@ -18,7 +18,10 @@ const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
 pub(crate) async fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind(address).await?;
-    SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+    // Linux grants less than it is asked for, but macOS may refuse.
+    if let Err(error) = SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES) {
+        tracing::debug!(%error, "could not enlarge the receive buffer");
+    }
     Ok(socket)
 }
 
