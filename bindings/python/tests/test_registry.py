@@ -306,3 +306,15 @@ def test_a_pick_follows_reports_weights_and_zones(face, client, other):
         forgiving = face.do(client.resolve("svc", zone="a", avoid_for=0))
         forgiving.report_failure(a)
         assert forgiving.pick() == a
+
+
+def test_a_name_that_ends_with_a_slash_is_registered_with_one_warning(keystead_member, prefix):
+    program = """
+        import logging, sys, keystead
+        logging.getLogger("keystead").addFilter(lambda record: "slash" in record.getMessage() and print("warned"))
+        client = keystead.Client(sys.argv[1], namespace=sys.argv[2])
+        for service in ["plain", "api/"]:
+            with client.register(service, "a:1", ttl="60s") as registration:
+                assert client.get(registration.key)
+    """
+    assert run(program, keystead_member.url, prefix) == ["warned"]
