@@ -87,6 +87,7 @@
 
   <build>
     <directory>${built}</directory>
+    <sourceDirectory>src/main/kotlin</sourceDirectory>
     <plugins>
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
@@ -129,7 +130,6 @@
             <goals><goal>compile</goal></goals>
             <configuration>
               <sourceDirs>
-                <sourceDir>src/main/kotlin</sourceDir>
                 <sourceDir>${project.build.directory}/generated-sources/uniffi</sourceDir>
               </sourceDirs>
             </configuration>

@@ -4,6 +4,9 @@ import io.keystead.Check;
 import io.keystead.Endpoint;
 import io.keystead.Keys;
 import io.keystead.blocking.Client;
+import java.nio.channels.FileChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -23,6 +26,7 @@ public final class Application {
             case "serve" -> serve(arguments[1]);
             case "virtual" -> countOnVirtualThreads(arguments[1]);
             case "hook" -> writeInShutdownHook(arguments[1]);
+            case "musl" -> serveWithMapped(Path.of(System.getProperty("loader")), arguments[1]);
             default -> throw new IllegalArgumentException(arguments[0]);
         }
     }
@@ -42,6 +46,14 @@ public final class Application {
             }
         }
         System.out.println("served");
+    }
+
+    /** Maps a file into memory as the kernel maps a program's loader, by which the library recognises musl. */
+    private static void serveWithMapped(Path loader, String endpoint) throws Exception {
+        try (var file = FileChannel.open(Files.write(loader, new byte[1]))) {
+            KEPT.add(file.map(FileChannel.MapMode.READ_ONLY, 0, 1));
+        }
+        serve(endpoint);
     }
 
     private static void countOnVirtualThreads(String endpoint) throws Exception {

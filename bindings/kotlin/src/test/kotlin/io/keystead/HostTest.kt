@@ -71,4 +71,14 @@ class HostTest {
         assertContains("start Java with -Djna.tmpdir=DIRECTORY", failure("-Djna.tmpdir=$file/below"))
         assertContains("no native library for linux-riscv64. Build the jar", failure("-Dos.arch=riscv64"))
     }
+
+    @Test
+    fun a_jvm_on_musl_takes_only_the_library_for_musl() {
+        val library = File("target/classes").walk().single { it.name == "libkeystead_kotlin.so" }
+        val folder = library.parentFile.name.replace("linux-", "linux-musl-")
+        val onMusl = arrayOf("-Dloader=$directory/ld-musl-test.so.1", "-cp", "$classPath:$directory", "host.Application", "musl")
+        assertContains("no native library for $folder", java(*onMusl, exitCode = 1))
+        library.copyTo(directory.resolve("$folder/${library.name}"))
+        assertContains("served", java(*onMusl))
+    }
 }
