@@ -18,7 +18,7 @@ int main() {
 
     std::cout << "free for another client: " << client.try_lock("report").has_value() << '\n';
     try {
-        client.lock("report", {.timeout = 200ms});
+        const keystead::Lock second = client.lock("report", {.timeout = 200ms});
     } catch (const keystead::Error& error) {
         std::cout << "the other client gave up waiting: " << error.what() << '\n';
     }
