@@ -37,4 +37,6 @@ package! {
     internal = "keystead.internal",
     /// The protocol between members.
     peer = "keystead.peer",
+    /// The service for backups and standbys.
+    replication = "keystead.replication",
 }

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use prost::Message as _;
 use prost_types::{DescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 9] = [
     "etcd/auth.proto",
     "etcd/election.proto",
     "etcd/health.proto",
@@ -20,6 +20,7 @@ const SOURCES: [&str; 8] = [
     "etcd/rpc.proto",
     "internal/command.proto",
     "internal/peer.proto",
+    "internal/replication.proto",
 ];
 
 /// What the messages look like, for those who learn it at run time.

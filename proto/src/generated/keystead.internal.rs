@@ -68,6 +68,103 @@ pub struct Authenticate {
     #[prost(string, tag = "2")]
     pub simple_token: ::prost::alloc::string::String,
 }
+/// A place in the changes of a source.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Cursor {
+    /// Identifies the sequence of changes: the cluster id by which the source's members know each other.
+    #[prost(uint64, tag = "1")]
+    pub origin: u64,
+    /// Whether `position` is a revision, as for etcd. Otherwise it is the index of the next log entry.
+    #[prost(bool, tag = "2")]
+    pub by_revision: bool,
+    #[prost(uint64, tag = "3")]
+    pub position: u64,
+    /// A checksum of the change before this place, which tells a restored source from the original. 0 if it is not known.
+    #[prost(fixed64, tag = "4")]
+    pub digest: u64,
+}
+/// Changes of a standby's source. Refused unless the standby is at `after`, so a repeated record does no harm.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Follow {
+    /// Absent in the first record of a new standby.
+    #[prost(message, optional, tag = "1")]
+    pub after: ::core::option::Option<Cursor>,
+    #[prost(message, optional, tag = "2")]
+    pub end: ::core::option::Option<Cursor>,
+    /// The source's records, or records of the kind COPY.
+    #[prost(message, repeated, tag = "3")]
+    pub records: ::prost::alloc::vec::Vec<Record>,
+    /// The cluster id in the headers of the source's answers.
+    #[prost(uint64, tag = "4")]
+    pub cluster_id: u64,
+    /// Whether the store is incomplete after this record, because more of a snapshot follows.
+    #[prost(bool, tag = "5")]
+    pub loading: bool,
+}
+/// State that was read from a source, in place of the requests that produced it. Applied in the order of the fields.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Copy {
+    /// Leases to add or replace.
+    #[prost(message, repeated, tag = "1")]
+    pub leases: ::prost::alloc::vec::Vec<CopiedLease>,
+    /// Whole revisions in ascending order, all above the store's. Revisions that the source has compacted may be missing.
+    #[prost(message, repeated, tag = "2")]
+    pub rows: ::prost::alloc::vec::Vec<CopiedRow>,
+    /// Leases to remove. A lease that still has keys stays.
+    #[prost(int64, repeated, tag = "3")]
+    pub ended_leases: ::prost::alloc::vec::Vec<i64>,
+    /// Whether all leases that are not in `leases` have ended.
+    #[prost(bool, tag = "4")]
+    pub no_other_leases: bool,
+    /// If present, replaces the users, the roles and the source's alarms.
+    #[prost(message, optional, tag = "5")]
+    pub tables: ::core::option::Option<CopiedTables>,
+    /// The revision at which the source is compacted. Ignored unless it is above the store's compacted revision.
+    #[prost(int64, tag = "6")]
+    pub compacted: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopiedLease {
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+    #[prost(int64, tag = "2")]
+    pub ttl_secs: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopiedRow {
+    #[prost(int64, tag = "1")]
+    pub main: i64,
+    #[prost(uint32, tag = "2")]
+    pub sub: u32,
+    #[prost(bool, tag = "3")]
+    pub tombstone: bool,
+    /// An mvccpb.KeyValue. Only the key of a tombstone counts.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub key_value: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopiedTables {
+    /// Messages of the types authpb.User, authpb.Role and etcdserverpb.AlarmMember.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub users: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub alarms: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "4")]
+    pub auth_enabled: bool,
+    #[prost(uint64, tag = "5")]
+    pub auth_revision: u64,
+}
+/// A promotion or a demotion.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RoleChange {
+    #[prost(enumeration = "Role", tag = "1")]
+    pub role: i32,
+    /// If positive, the revision grows by this much, and all earlier ones are compacted.
+    #[prost(uint64, tag = "2")]
+    pub bump_revision: u64,
+}
 /// The type of a record's payload. Unless stated otherwise it is a message of etcdserverpb.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -120,6 +217,12 @@ pub enum RecordKind {
     LeaseCheckpoint = 30,
     /// Downgrade, below
     Downgrade = 31,
+    /// Follow, below
+    Follow = 32,
+    /// Copy, below; only inside Follow and in backups
+    Copy = 33,
+    /// RoleChange, below
+    RoleChange = 34,
 }
 impl RecordKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -152,6 +255,9 @@ impl RecordKind {
             Self::RoleRevokePermission => "ROLE_REVOKE_PERMISSION",
             Self::LeaseCheckpoint => "LEASE_CHECKPOINT",
             Self::Downgrade => "DOWNGRADE",
+            Self::Follow => "FOLLOW",
+            Self::Copy => "COPY",
+            Self::RoleChange => "ROLE_CHANGE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -181,6 +287,46 @@ impl RecordKind {
             "ROLE_REVOKE_PERMISSION" => Some(Self::RoleRevokePermission),
             "LEASE_CHECKPOINT" => Some(Self::LeaseCheckpoint),
             "DOWNGRADE" => Some(Self::Downgrade),
+            "FOLLOW" => Some(Self::Follow),
+            "COPY" => Some(Self::Copy),
+            "ROLE_CHANGE" => Some(Self::RoleChange),
+            _ => None,
+        }
+    }
+}
+/// What a cluster does for its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Role {
+    /// Serves all calls.
+    Primary = 0,
+    /// Follows a source, and serves only serializable reads and watches.
+    Standby = 1,
+    /// A standby that is copying a snapshot. Serves no data.
+    Loading = 2,
+    /// Has stopped, so that a standby can take over. Serves no data.
+    Demoted = 3,
+}
+impl Role {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Primary => "PRIMARY",
+            Self::Standby => "STANDBY",
+            Self::Loading => "LOADING",
+            Self::Demoted => "DEMOTED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PRIMARY" => Some(Self::Primary),
+            "STANDBY" => Some(Self::Standby),
+            "LOADING" => Some(Self::Loading),
+            "DEMOTED" => Some(Self::Demoted),
             _ => None,
         }
     }

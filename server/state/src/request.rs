@@ -174,7 +174,10 @@ pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Req
         RecordKind::RoleRevokePermission => {
             Request::Auth(AuthRequest::RoleRevokePermission(decode(record, inspect)?))
         }
-        RecordKind::Unspecified => return Err(Fatal::UnknownKind(record.kind)),
+        RecordKind::Unspecified
+        | RecordKind::Follow
+        | RecordKind::Copy
+        | RecordKind::RoleChange => return Err(Fatal::UnknownKind(record.kind)),
     })
 }
 

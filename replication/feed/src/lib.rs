@@ -1,0 +1,1 @@
+//! The snapshots and ordered changes of a Keystead or etcd cluster.

@@ -1,0 +1,1 @@
+//! Keeps a standby in step with its source.
