@@ -1,18 +1,20 @@
-//! Makes another program's calls with a client's endpoints, certificates and password, as a proxy does. The messages
-//! pass unchanged, so the client's namespace does not apply.
+//! Makes another program's calls with a client's endpoints, certificates and password, as a proxy or a backup does.
+//! The messages pass unchanged, so the client's namespace does not apply.
 
 use bytes::Bytes;
 use http::HeaderValue;
 use keystead_proto::etcdserverpb::{WatchRequest, WatchResponse};
+use keystead_proto::replication::{Batch, ChangesRequest};
 
 pub use crate::channel::http1::HttpDialler;
 use crate::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
 use crate::client::Client;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::options::CallOptions;
 use crate::watch::cancel_reason::reason;
 
 /// Passes calls on over a client's connection, with its deadline and its failover.
+#[derive(Clone)]
 pub struct Relay {
     channel: Channel,
     options: CallOptions,
@@ -63,6 +65,17 @@ impl Relay {
             responses,
         })
     }
+
+    /// Opens a stream of a Keystead member's log. It ends with its connection.
+    ///
+    /// # Errors
+    /// See [`Relay::watch`].
+    pub async fn changes(&self, request: &ChangesRequest) -> Result<RelayedChanges> {
+        let (mut requests, batches) = self.channel.open(&rpc::CHANGES, &self.options).await?;
+        requests.send(request);
+        requests.finish();
+        Ok(RelayedChanges { batches })
+    }
 }
 
 /// A stream of watches. Dropping it ends them.
@@ -86,9 +99,60 @@ impl RelayedWatch {
         let response = self.responses.next().await?;
         if let Some(cancelled) = response.as_ref().filter(|response| response.canceled) {
             // If the client's token has expired, this makes the next stream request a new one.
-            let (code, message) = reason(&cancelled.cancel_reason, cancelled.created);
-            self.responses.refusal(Failure::Status { code, message });
+            self.cancellation(cancelled);
         }
         Ok(response)
+    }
+
+    /// Why the server cancelled a watch with this response.
+    pub fn cancellation(&self, response: &WatchResponse) -> Error {
+        let (code, message) = reason(&response.cancel_reason, response.created);
+        self.responses.refusal(Failure::Status { code, message })
+    }
+
+    /// The stream's endpoint.
+    pub fn endpoint(&self) -> StreamEndpoint<'_, WatchResponse> {
+        StreamEndpoint(&self.responses)
+    }
+}
+
+/// A stream of a member's log. Dropping it ends the call.
+pub struct RelayedChanges {
+    batches: Receiver<Batch>,
+}
+
+impl RelayedChanges {
+    /// The next batch; `None` when the server has ended the stream. No batch is lost when the future is dropped.
+    ///
+    /// # Errors
+    /// See [`RelayedWatch::response`].
+    pub async fn batch(&mut self) -> Result<Option<Batch>> {
+        self.batches.next().await
+    }
+
+    /// The stream's endpoint.
+    pub fn endpoint(&self) -> StreamEndpoint<'_, Batch> {
+        StreamEndpoint(&self.batches)
+    }
+}
+
+/// The endpoint that a stream is connected to.
+pub struct StreamEndpoint<'a, A>(&'a Receiver<A>);
+
+impl<A> StreamEndpoint<'_, A> {
+    /// Whether the client's calls still use the stream's connection. If so, all calls since the stream was opened have
+    /// reached the same member.
+    pub fn is_current(&self) -> bool {
+        self.0.shares_connection()
+    }
+
+    /// Makes the client prefer its other endpoints for a while.
+    pub fn eject(&self) {
+        self.0.eject_endpoint();
+    }
+
+    /// An error of the kind `Unavailable` that names this endpoint, for a stream that the caller gives up.
+    pub fn unavailable(&self, message: &str) -> Error {
+        self.0.refusal(Failure::Broken(message.to_owned()))
     }
 }

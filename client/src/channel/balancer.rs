@@ -249,6 +249,11 @@ impl Balancer {
         }
     }
 
+    /// Whether new calls still use `connection`. Once they do not, they never will again.
+    pub(super) fn uses(&self, connection: &Arc<Connection>) -> bool {
+        self.state.lock().uses(connection)
+    }
+
     /// The number of endpoints.
     pub(super) fn endpoints(&self) -> usize {
         self.state.lock().endpoints.len()

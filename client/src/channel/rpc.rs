@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 
 use keystead_proto::etcdserverpb::*;
+use keystead_proto::replication::{Batch, ChangesRequest};
 
 /// Whether a call changes anything on the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,3 +140,5 @@ pub(crate) const ROLE_REVOKE_PERMISSION: Rpc<
     AuthRoleRevokePermissionRequest,
     AuthRoleRevokePermissionResponse,
 > = Rpc::write("/etcdserverpb.Auth/RoleRevokePermission");
+pub(crate) const CHANGES: Rpc<ChangesRequest, Batch> =
+    Rpc::read("/keystead.replication.Replication/Changes");

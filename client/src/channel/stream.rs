@@ -90,6 +90,11 @@ impl<A> Receiver<A> {
         self.origin.connection.name()
     }
 
+    /// Whether new calls still use the stream's connection.
+    pub(crate) fn shares_connection(&self) -> bool {
+        self.origin.balancer.uses(&self.origin.connection)
+    }
+
     /// Ejects the endpoint because of missing or wrong answers, if there are others to use.
     pub(crate) fn eject_endpoint(&self) {
         if self.origin.balancer.endpoints() > 1 {

@@ -31,8 +31,12 @@ const CODES: [&str; 17] = [
     "DataLoss",
     "Unauthenticated",
 ];
-/// As in etcd, these services have metrics only after they were called.
-const COUNTED_WHEN_CALLED: [&str; 2] = ["v3lockpb.Lock", "v3electionpb.Election"];
+/// These services have metrics only after they were called, as the first two have in etcd.
+const COUNTED_WHEN_CALLED: [&str; 3] = [
+    "v3lockpb.Lock",
+    "v3electionpb.Election",
+    "keystead.replication.Replication",
+];
 
 /// The default buckets of Prometheus, in nanoseconds.
 static DURATIONS: [u64; 11] = [

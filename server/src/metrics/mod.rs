@@ -6,6 +6,7 @@
 
 mod call_meter;
 mod calls;
+mod changes;
 mod families;
 mod health;
 mod lease;
@@ -24,6 +25,7 @@ use keystead_counters::{Histogram, doubling};
 use crate::lease::Lessor;
 use crate::local_member::LocalMember;
 use crate::rpc::Rpc;
+use changes::ChangeStreams;
 use families::Families;
 use health::HealthChecks;
 
@@ -54,6 +56,8 @@ pub struct Metrics {
     pub(crate) revision_hashes: Histogram,
     /// The duration of sending a snapshot to a client.
     pub(crate) snapshots: Histogram,
+    /// The streams of backups and standbys.
+    pub(crate) changes: ChangeStreams,
 }
 
 impl Metrics {
@@ -72,6 +76,7 @@ impl Metrics {
             hashes: Histogram::new(&HASHES),
             revision_hashes: Histogram::new(&HASHES),
             snapshots: Histogram::new(&SNAPSHOTS),
+            changes: ChangeStreams::default(),
         }
     }
 
@@ -98,6 +103,7 @@ pub fn render(member: &LocalMember) -> String {
     network::collect(member, &mut families);
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
+    changes::collect(member, &mut families);
     process::collect(&mut families);
     families.text()
 }

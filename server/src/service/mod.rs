@@ -16,6 +16,7 @@ mod maintenance;
 mod pending_reads;
 mod range_answer;
 mod range_stream;
+mod replication;
 mod routes;
 mod snapshot_stream;
 mod stream_monitor;

@@ -7,7 +7,7 @@ use super::auth::Auth;
 use super::cluster::Cluster;
 use super::maintenance::Maintenance;
 use super::unary::serve;
-use super::{Services, health, range_stream, snapshot_stream};
+use super::{Services, health, range_stream, replication, snapshot_stream};
 use crate::net::Call;
 use crate::rpc::{KvOperation, Rpc, Streaming, split_path};
 
@@ -132,6 +132,8 @@ static ROUTES: &[Route] = &[
     unary("/v3electionpb.Election/Resign", |s, call| s.election.resign(call))
         .gateway(&["election/resign"]).proposes(Normal),
 
+    server_stream("/keystead.replication.Replication/Changes", |s, call| replication::changes::serve(&s.member, call)),
+
     unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)),
     server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)),
 ];
@@ -233,7 +235,8 @@ mod tests {
                 declared += 1;
             }
         }
-        assert_eq!(ROUTES.len(), declared);
+        let of_etcd = rpcs().filter(|rpc| !rpc.path.starts_with("/keystead."));
+        assert_eq!(of_etcd.count(), declared);
     }
 
     #[test]

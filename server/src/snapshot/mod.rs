@@ -5,12 +5,14 @@
 //! restore  file ─► bolt ─► buckets ─► a new data directory     `keystead snapshot restore`
 //! adopt    the same, in place, for what etcdutl has restored    a start
 //! status   file ─► bolt ─► buckets ─► counts and a hash        `keystead snapshot status`
+//! cut      file ─► bolt ─► buckets ─► where its history ends   backups and standbys
 //! ```
 //! `bolt` knows pages, `buckets` etcd's records, `source` what may be wrong with a file. Everything here blocks.
 
 mod adopt;
 mod bolt;
 mod buckets;
+mod cut;
 mod etcd_log;
 mod progress;
 mod replaced;
@@ -20,6 +22,7 @@ mod source;
 mod status;
 
 pub(crate) use adopt::adopt;
+pub use cut::{FileCut, cut};
 pub use progress::Progress;
 pub use restore::{Restore, RestoreError, Restored, restore};
 pub(crate) use save::{Snapshot, build};

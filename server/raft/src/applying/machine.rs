@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
-use keystead_mvcc::Store;
+use keystead_mvcc::{Read as _, Store};
 use keystead_proto::internal::Record;
 use keystead_state::{Applied, Format, Outcome, Reader, Requests, State, loggable};
 use keystead_storage::blocking::{drop_blocking, run_blocking};
@@ -68,6 +68,8 @@ impl Machine {
         context: ApplyContext,
     ) -> Self {
         if let Some(last) = &applied_state.last {
+            let tails = &context.member_state.tails;
+            tails.applied(position_after(last.index), store.current());
             context.member_state.set_applied(last);
         }
         Self {
@@ -117,7 +119,9 @@ impl Machine {
         self.context
             .observer
             .applied(entry_id(&entry.log_id), &applied);
-        self.context.member_state.set_applied(&entry.log_id);
+        let member_state = &self.context.member_state;
+        member_state.tails.applied(position, applied.sealed.last);
+        member_state.set_applied(&entry.log_id);
         self.tell_flusher(&applied);
         let Applied {
             mut outcomes,
@@ -229,8 +233,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
             .member_state
             .set_membership(applied_state.membership().membership());
         if let Some(last) = &applied_state.last {
-            self.context.member_state.set_applied(last);
-            let position = position_after(last.index);
+            let (member_state, position) = (&self.context.member_state, position_after(last.index));
+            member_state.tails.installed(position, self.store.current());
+            member_state.set_applied(last);
             tracing::info!(position, "a snapshot is in the store's place");
         }
         self.applied_state = applied_state;

@@ -2,6 +2,7 @@
 
 mod hashes;
 mod start;
+pub(crate) mod tail;
 
 use std::sync::Arc;
 use std::time::Duration;

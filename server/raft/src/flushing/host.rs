@@ -8,7 +8,7 @@ use keystead_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Outcome, Reader};
 use keystead_storage::wal::Wal;
-use keystead_storage::{Position, flusher};
+use keystead_storage::{Position, flusher, position_after};
 use prost::Message as _;
 
 use crate::callbacks::ReplySink;
@@ -38,6 +38,11 @@ impl flusher::Host for FlusherHost {
 
     fn sends_snapshot(&self) -> bool {
         self.member_state.transfers.any()
+    }
+
+    fn oldest_needed(&self) -> Option<Position> {
+        let first = self.wal.purged().map_or(0, |id| position_after(id.index));
+        self.member_state.tails.oldest_needed(first)
     }
 
     fn set_unflushed_bytes(&self, bytes: u64) {

@@ -5,6 +5,7 @@
 
 mod peer_urls;
 mod suspend;
+pub(crate) mod tails;
 mod transfers;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,6 +20,7 @@ use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
 use peer_urls::PeerUrls;
 use suspend::SuspendDetector;
+use tails::Tails;
 use transfers::Transfers;
 
 /// The state that all threads share; see the module's documentation.
@@ -36,6 +38,7 @@ pub(crate) struct MemberState {
     unflushed_bytes: AtomicU64,
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
+    pub(crate) tails: Tails,
     begun: Instant,
     /// When this member last heard from the leader that it follows, in milliseconds after `begun`. Zero means never.
     heard_leader: AtomicU64,
@@ -60,6 +63,7 @@ impl MemberState {
             unflushed_bytes: AtomicU64::new(0),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
+            tails: Tails::default(),
             begun: Instant::now(),
             heard_leader: AtomicU64::new(0),
             addresses: PeerUrls::default(),

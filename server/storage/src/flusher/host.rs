@@ -13,6 +13,9 @@ pub trait Host: Send + Sync {
     /// Whether the store is being sent to another member.
     fn sends_snapshot(&self) -> bool;
 
+    /// The index of the oldest entry that a backup or a standby still needs, if one reads the log.
+    fn oldest_needed(&self) -> Option<Position>;
+
     /// Reports how many bytes still wait for a flush.
     fn set_unflushed_bytes(&self, bytes: u64);
 

@@ -316,12 +316,14 @@ impl Task {
         self.next_step.get_or_insert_with(Instant::now);
         *self.shared.last_flush.lock() = flushed.applied;
         let log_bytes = self.wal.counters().bytes;
+        // The receiver of a snapshot may need any entry that the log still has.
+        let needed = self.host.sends_snapshot().then_some(0);
         let purgeable = if self.space.is_scarce() {
             self.retention.all(self.flushed, log_bytes)
-        } else if self.host.sends_snapshot() {
+        } else if let Some(needed) = needed.or_else(|| self.host.oldest_needed()) {
             let store_bytes = self.store.sizes().in_use_bytes;
             self.retention
-                .during_transfer(self.flushed, log_bytes, store_bytes)
+                .during_transfer(self.flushed, log_bytes, needed, store_bytes)
         } else {
             self.retention.purgeable(self.flushed, log_bytes)
         };

@@ -37,25 +37,35 @@ impl Retention {
 
     /// Returns the position up to which to purge. It advances only in steps that are worth a purge.
     pub(super) fn purgeable(&mut self, flushed: Position, log_bytes: u64) -> Position {
-        self.beyond(self.keep_bytes, flushed, log_bytes)
+        self.advance(flushed, log_bytes, |_, _| false)
     }
 
-    /// Like `purgeable`, while the store is sent as a snapshot. Its receiver needs the entries that are written meanwhile, or
-    /// it gets one snapshot after another. The store's size is the bound: a longer log costs more than the next snapshot.
+    /// Like `purgeable`, while a member, a backup or a standby needs the entries from `needed` on. Without them it gets one
+    /// snapshot after another. The store's size is the bound: a longer log costs more than the next snapshot.
     pub(super) fn during_transfer(
         &mut self,
         flushed: Position,
         log_bytes: u64,
+        needed: Position,
         store_bytes: u64,
     ) -> Position {
-        let keep_bytes = self.keep_bytes + Self::TRANSFER_BYTES + store_bytes;
-        self.beyond(keep_bytes, flushed, log_bytes)
+        let bound_bytes = self.keep_bytes + Self::TRANSFER_BYTES + store_bytes;
+        self.advance(flushed, log_bytes, |position, later_bytes| {
+            position > needed && later_bytes < bound_bytes
+        })
     }
 
-    fn beyond(&mut self, keep_bytes: u64, flushed: Position, log_bytes: u64) -> Position {
+    /// Passes the marks outside the newest bytes, until `holds` is true for a mark's position and the bytes after it.
+    fn advance(
+        &mut self,
+        flushed: Position,
+        log_bytes: u64,
+        holds: impl Fn(Position, u64) -> bool,
+    ) -> Position {
         self.marks.push_back((flushed, log_bytes));
         while let Some(&(position, at)) = self.marks.front()
-            && log_bytes - at >= keep_bytes
+            && log_bytes - at >= self.keep_bytes
+            && !holds(position, log_bytes - at)
         {
             self.purgeable = (position, at);
             self.marks.pop_front();
@@ -110,10 +120,19 @@ mod tests {
     fn a_transfer_retains_the_log_until_it_outgrows_the_store() {
         let mut retention = Retention::new(100, 1, 0);
         let bound = 100 + Retention::TRANSFER_BYTES + 5000;
-        assert_eq!(retention.during_transfer(5, 10, 5000), 0);
-        assert_eq!(retention.during_transfer(6, bound + 9, 5000), 0);
-        assert_eq!(retention.during_transfer(7, bound + 10, 5000), 5);
+        assert_eq!(retention.during_transfer(5, 10, 0, 5000), 0);
+        assert_eq!(retention.during_transfer(6, bound + 9, 0, 5000), 0);
+        assert_eq!(retention.during_transfer(7, bound + 10, 0, 5000), 5);
         assert_eq!(retention.purgeable(8, bound + 110), 7);
+    }
+
+    #[test]
+    fn a_reader_retains_only_the_entries_that_it_needs() {
+        let mut retention = Retention::new(100, 1, 0);
+        assert_eq!(retention.during_transfer(5, 10, 4, 5000), 0);
+        assert_eq!(retention.during_transfer(9, 500, 4, 5000), 0);
+        assert_eq!(retention.during_transfer(12, 900, 8, 5000), 5);
+        assert_eq!(retention.during_transfer(13, 901, 13, 5000), 9);
     }
 
     #[test]

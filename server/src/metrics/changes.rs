@@ -1,0 +1,38 @@
+//! The metrics `keystead_changes_*`: the streams with which backups and standbys read this member's log.
+
+use keystead_counters::SharedCounter;
+
+use super::families::Families;
+use crate::local_member::LocalMember;
+
+/// The counters of all streams.
+#[derive(Default)]
+pub(crate) struct ChangeStreams {
+    pub(crate) sent_bytes: SharedCounter,
+    /// Streams that the log could not continue.
+    pub(crate) gaps: SharedCounter,
+}
+
+pub(super) fn collect(member: &LocalMember, families: &mut Families) {
+    let (streams, lags) = (&member.metrics.changes, member.consensus.tail_lags());
+    families.gauge(
+        "keystead_changes_streams",
+        "Backups and standbys that read this member's log.",
+        lags.len() as f64,
+    );
+    families.gauge(
+        "keystead_changes_unsent_entries",
+        "Applied log entries that were not sent to the slowest backup or standby yet.",
+        lags.into_iter().max().unwrap_or(0) as f64,
+    );
+    families.counter(
+        "keystead_changes_sent_bytes_total",
+        "Bytes of changes sent to backups and standbys.",
+        streams.sent_bytes.get(),
+    );
+    families.counter(
+        "keystead_changes_gaps_total",
+        "Times that the log could not continue where a backup or a standby had stopped.",
+        streams.gaps.get(),
+    );
+}

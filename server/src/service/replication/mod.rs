@@ -1,0 +1,3 @@
+//! The Replication service, which backups and standbys use.
+
+pub(super) mod changes;

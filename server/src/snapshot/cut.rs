@@ -1,0 +1,74 @@
+//! Where the history in a snapshot file ends, so that a backup or a standby can continue exactly there.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use keystead_proto::internal::{CopiedLease, CopiedRow};
+
+use super::progress::Progress;
+use super::source::{FileError, FileProblem, Source};
+
+/// The state at the end of a snapshot file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileCut {
+    /// The position in the log of the member that saved the file.
+    pub position: u64,
+    /// The store's revision.
+    pub revision: i64,
+    /// The revision at which the history is compacted; 0 if it never was.
+    pub compacted: i64,
+    /// The leases.
+    pub leases: Vec<CopiedLease>,
+    /// Whether authentication is enabled.
+    pub auth_enabled: bool,
+    /// The revision of users and roles.
+    pub auth_revision: u64,
+    /// The changes of keys at `revision`, unless a compaction has removed them.
+    pub last_rows: Vec<CopiedRow>,
+}
+
+/// Reads all rows of a snapshot file. Blocks. The file's digest is not checked.
+///
+/// # Errors
+/// Every [`FileProblem`] except those of the digest.
+pub fn cut(path: &Path) -> Result<FileCut, FileError> {
+    read(path).map_err(|problem| problem.of(path))
+}
+
+fn read(path: &Path) -> Result<FileCut, FileProblem> {
+    let buckets = Source::open(path, &Progress::default())?.buckets;
+    let facts = buckets.facts()?;
+    let compacted = facts.scheduled_compaction.max(facts.finished_compaction);
+    let compacted = compacted.unwrap_or(0).max(0);
+    // A compaction up to the last revision may have removed its rows.
+    let (mut revision, mut last_rows) = (compacted.max(1), Vec::new());
+    buckets.rows(|row| {
+        if row.revision.main > revision {
+            revision = row.revision.main;
+            last_rows.clear();
+        }
+        // A row without a key only marks the revision of a restore.
+        if row.revision.main == revision && !row.key.is_empty() {
+            last_rows.push(CopiedRow {
+                main: revision,
+                sub: row.revision.sub,
+                tombstone: row.tombstone,
+                key_value: Bytes::copy_from_slice(row.payload),
+            });
+        }
+        Ok::<_, FileProblem>(())
+    })?;
+    let leases = facts.tables.leases.iter().map(|(id, lease)| CopiedLease {
+        id: *id,
+        ttl_secs: lease.ttl_secs,
+    });
+    Ok(FileCut {
+        position: facts.applied.0,
+        revision,
+        compacted,
+        leases: leases.collect(),
+        auth_enabled: facts.tables.auth_enabled,
+        auth_revision: facts.tables.auth_revision,
+        last_rows,
+    })
+}
