@@ -1,0 +1,121 @@
+//! The consumer's side of a feed: one batch at a time, with backoff after errors.
+
+use std::time::Duration;
+
+use keystead_proto::replication::Batch;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::cursor::end;
+use crate::error::{FeedError, RENEWALS};
+use crate::history::History;
+use crate::log::Log;
+use crate::task::Task;
+
+/// The pause after the first error. It doubles with each further one.
+const FIRST_PAUSE: Duration = Duration::from_millis(25);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// The changes of a source after a cursor. It reads ahead only as far as HTTP/2's window allows.
+pub struct Feed {
+    /// The reader, while no task has it.
+    idle: Option<Reader>,
+    reading: Option<Task<(Reader, Result<Batch, FeedError>)>>,
+    /// A batch that looks complete but lacks the result of a refresh. It is returned together with the next one.
+    outdated: Option<Batch>,
+    refresh: watch::Sender<()>,
+    pause: Duration,
+}
+
+enum Reader {
+    Log(Box<Log>),
+    /// With the requests for a refresh.
+    History(Box<History>, watch::Receiver<()>),
+}
+
+impl Feed {
+    pub(crate) fn of_log(log: Log) -> Self {
+        Self::new(Reader::Log(Box::new(log)), watch::Sender::new(()))
+    }
+
+    pub(crate) fn of_history(history: History) -> Self {
+        let (refresh, requests) = watch::channel(());
+        Self::new(Reader::History(Box::new(history), requests), refresh)
+    }
+
+    fn new(reader: Reader, refresh: watch::Sender<()>) -> Self {
+        Self {
+            idle: Some(reader),
+            reading: None,
+            outdated: None,
+            refresh,
+            pause: Duration::ZERO,
+        }
+    }
+
+    /// The next batch, which begins exactly where the last one ended. It has about a megabyte at most, but always whole
+    /// log entries or revisions. While the source has a quorum, a batch comes about once a second even without changes.
+    /// No batch is lost when the future is dropped.
+    ///
+    /// # Errors
+    /// See [`FeedError`]. The next call pauses for up to a second, and then tries again.
+    pub async fn next(&mut self) -> Result<Batch, FeedError> {
+        loop {
+            if let Some(reader) = self.idle.take() {
+                self.reading = Some(Task::spawn(reader.read_after(self.pause)));
+            }
+            let reading = self.reading.as_mut();
+            let (reader, read) = reading.expect("a task has the reader").result().await;
+            let is_refreshing = reader.is_refreshing();
+            self.idle = Some(reader);
+            self.pause = match read {
+                Ok(_) => Duration::ZERO,
+                Err(_) => (self.pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE),
+            };
+            let mut batch = read?;
+            if let Some(mut earlier) = self.outdated.take() {
+                earlier.changes.append(&mut batch.changes);
+                (batch.after, batch.changes) = (earlier.after, earlier.changes);
+            }
+            if !is_refreshing || end(&batch).position < batch.source_position {
+                return Ok(batch);
+            }
+            self.outdated = Some(batch);
+        }
+    }
+
+    /// Makes a feed of a [history](crate::Kind::History) ask its source again. The next batch that ends at its
+    /// `source_position` then has the keys, leases and compaction that the source had after this call, and the users
+    /// have not changed. This works while the source has an alarm. A feed of a log is always exact, and ignores it.
+    pub fn refresh(&mut self) {
+        self.refresh.send_replace(());
+    }
+}
+
+impl Reader {
+    async fn read_after(mut self, pause: Duration) -> (Self, Result<Batch, FeedError>) {
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+        let mut renewals = 0;
+        loop {
+            let read = match &mut self {
+                Self::Log(log) => log.next().await,
+                Self::History(history, refresh) => history.next(refresh).await,
+            };
+            match read {
+                Err(error) if error.is_stale_token() && renewals < RENEWALS => renewals += 1,
+                read => return (self, read),
+            }
+        }
+    }
+
+    fn is_refreshing(&self) -> bool {
+        match self {
+            Self::Log(_) => false,
+            Self::History(history, refresh) => {
+                history.is_refreshing() || refresh.has_changed().unwrap_or(false)
+            }
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! A cluster that is backed up or followed: its snapshots, and the feeds that continue them.
+
+use std::path::Path;
+use std::time::Duration;
+
+use keystead_client::relay::{Relay, StreamEndpoint};
+use keystead_client::{self as client, CallOptions, Client};
+use keystead_proto::internal::Cursor;
+use keystead_server::snapshot::{FileCut, cut};
+
+use crate::error::FeedError;
+use crate::feed::Feed;
+use crate::history::{self, History};
+use crate::log::Log;
+use crate::task::Task;
+
+/// How long to wait for a part of a snapshot. Keystead writes the whole file before it sends the first one.
+const PART_LIMIT: Duration = Duration::from_secs(1800);
+
+/// A Keystead or etcd cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct Source {
+    client: Client,
+}
+
+/// How the changes of a source are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// From Keystead's log, which has every change in its exact order.
+    Log,
+    /// With etcd's API. Keys are exact; leases without keys and compactions come a second or two late.
+    History,
+}
+
+/// A snapshot that was saved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The place in the source's changes at which the file ends.
+    pub cursor: Cursor,
+    /// The file's revision.
+    pub revision: i64,
+    /// The cluster id in the headers of the source's answers.
+    pub cluster_id: u64,
+}
+
+impl Source {
+    /// Uses the client's endpoints, certificates and password. Its namespace does not apply.
+    pub fn new(client: Client) -> Self {
+        Self { client }
+    }
+
+    /// The client.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Asks the source how its changes can be read.
+    ///
+    /// # Errors
+    /// [`FeedError::Unreachable`] and [`FeedError::Refused`].
+    pub async fn kind(&self) -> Result<Kind, FeedError> {
+        let log = Log::at_end(self.relay(), self.endpoints()).await?;
+        Ok(log.map_or(Kind::History, |_| Kind::Log))
+    }
+
+    /// The changes after a cursor that a snapshot or a batch of this source gave. The first batch connects.
+    pub async fn follow(&self, after: Cursor) -> Feed {
+        match after.by_revision {
+            true => Feed::of_history(History::after(self.relay(), after)),
+            false => Feed::of_log(Log::after(self.relay(), self.endpoints(), after)),
+        }
+    }
+
+    /// Saves and checks a snapshot in `file`, and returns the feed that continues exactly after it. A Keystead member
+    /// retains its log for the feed from before the snapshot on.
+    ///
+    /// # Errors
+    /// Every [`FeedError`]. The file may exist then, but must not be used.
+    pub async fn snapshot(&self, file: &Path) -> Result<(Snapshot, Feed), FeedError> {
+        match Log::at_end(self.relay(), self.endpoints()).await? {
+            Some(log) => self.snapshot_of_log(log, file).await,
+            None => self.snapshot_of_history(file).await,
+        }
+    }
+
+    async fn snapshot_of_log(
+        &self,
+        mut log: Log,
+        file: &Path,
+    ) -> Result<(Snapshot, Feed), FeedError> {
+        let stream = log.stream().expect("the log was just opened");
+        let cut = self.save(file, stream.endpoint()).await?;
+        let (cursor, cluster_id) = log.seek(cut.position, cut.revision).await?;
+        let snapshot = Snapshot {
+            cursor,
+            revision: cut.revision,
+            cluster_id,
+        };
+        Ok((snapshot, Feed::of_log(log)))
+    }
+
+    async fn snapshot_of_history(&self, file: &Path) -> Result<(Snapshot, Feed), FeedError> {
+        let relay = self.relay();
+        // The stream only marks the connection.
+        let stream = relay.watch().await?;
+        let cluster_id = history::cluster_id(&relay).await?;
+        let cut = self.save(file, stream.endpoint()).await?;
+        let history = History::after_snapshot(relay, cluster_id, &cut);
+        let snapshot = Snapshot {
+            cursor: history.cursor(),
+            revision: cut.revision,
+            cluster_id,
+        };
+        Ok((snapshot, Feed::of_history(history)))
+    }
+
+    /// Saves a snapshot of the member at `endpoint`. A file does not name its cluster, and other endpoints may lead to
+    /// another one, such as a standby.
+    async fn save<A>(
+        &self,
+        file: &Path,
+        endpoint: StreamEndpoint<'_, A>,
+    ) -> Result<FileCut, FeedError> {
+        let client = self.client.with_deadline(PART_LIMIT);
+        let mut is_same_member = None;
+        let saving = client.save_snapshot(file, |_| {
+            is_same_member.get_or_insert_with(|| endpoint.is_current());
+        });
+        saving.await.map_err(|error| match error.kind {
+            client::Kind::File | client::Kind::Corrupt => FeedError::Save(error),
+            _ => error.into(),
+        })?;
+        if is_same_member != Some(true) {
+            let problem = "the connection changed while the snapshot began";
+            return Err(endpoint.unavailable(problem).into());
+        }
+        let file = file.to_owned();
+        Ok(Task::spawn_blocking(move || cut(&file)).result().await?)
+    }
+
+    /// A member that knows no leader refuses the relay's calls at once.
+    fn relay(&self) -> Relay {
+        let options = CallOptions {
+            requires_leader: true,
+            ..self.client.call_options()
+        };
+        Relay::new(&self.client.with_options(options), None)
+    }
+
+    fn endpoints(&self) -> usize {
+        self.client.endpoints().len()
+    }
+}
