@@ -191,7 +191,9 @@ pub(crate) fn build_index(
                 version: kv.version,
                 lease: kv.lease,
             };
-            index.restore(kv.key, revision, (!header.tombstone).then_some(&meta));
+            // The row of a revision bump has no key, and must not count as one.
+            let is_live = !header.tombstone && !kv.key.is_empty();
+            index.restore(kv.key, revision, is_live.then_some(&meta));
             last = Some(revision.main);
             rows += 1;
             Ok(true)

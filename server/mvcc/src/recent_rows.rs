@@ -2,7 +2,7 @@
 //!
 //! The writer appends whole revisions before it publishes them, a large one in several calls, so readers must stop at
 //! the published revision. After a flush the flusher evicts old rows. It never evicts a row that is not durable,
-//! whatever the limit. There are no gaps between revisions.
+//! whatever the limit. Rows are consecutive, except those copied from a compacted history and after a revision bump.
 
 use std::collections::VecDeque;
 
@@ -12,14 +12,14 @@ use crate::{Revision, Row};
 /// size limit.
 const ROWS_STEP: usize = 1024;
 
-/// Recent rows by revision. A look-up costs two array accesses.
+/// Recent rows by revision. A look-up costs a few array accesses, or a binary search if a gap follows the row.
 pub(crate) struct RecentRows {
     rows: VecDeque<Row>,
-    /// For each revision, how many rows were ever appended before it.
+    /// For each revision that has rows, how many rows were ever appended before it.
     starts: VecDeque<u64>,
     /// How many rows were evicted so far.
     evicted: u64,
-    /// The first revision in memory, or the next one to be appended.
+    /// All rows from this revision on are in memory.
     first: i64,
     bytes: usize,
     bound_bytes: usize,
@@ -47,9 +47,9 @@ impl RecentRows {
     /// Appends the rows that follow in the history.
     pub(crate) fn append(&mut self, rows: &[Row]) {
         for row in rows {
-            let next = self.first + self.starts.len() as i64;
-            debug_assert!(row.revision.main == next || row.revision.main + 1 == next);
-            if row.revision.main == next {
+            let last = self.rows.back().map(|last| last.revision);
+            debug_assert!(last < Some(row.revision) && row.revision.main >= self.first);
+            if last.is_none_or(|last| last.main < row.revision.main) {
                 self.starts.push_back(self.evicted + self.rows.len() as u64);
             }
             self.bytes += row.cost();
@@ -63,26 +63,30 @@ impl RecentRows {
 
     /// The row of `revision`, if it is in memory.
     pub(crate) fn get(&self, revision: Revision) -> Option<&Row> {
-        let start = self
-            .starts
-            .get(usize::try_from(revision.main - self.first).ok()?)?;
-        let row = self
-            .rows
-            .get((start - self.evicted) as usize + revision.sub as usize)?;
+        let row = self.rows.get(self.position(revision))?;
         (row.revision == revision).then_some(row)
     }
 
     /// The rows from `from` on, in order, as far as they are in memory.
     pub(crate) fn from(&self, from: Revision) -> impl Iterator<Item = &Row> {
-        let skipped = usize::try_from(from.main - self.first).unwrap_or(0);
-        let start = match self.starts.get(skipped) {
-            Some(start) if from.main >= self.first => {
-                (start - self.evicted) as usize + from.sub as usize
-            }
-            Some(_) => 0,
-            None => self.rows.len(),
-        };
-        self.rows.range(start.min(self.rows.len())..)
+        self.rows.range(self.position(from)..)
+    }
+
+    /// The index of the first row at or after `revision`.
+    fn position(&self, revision: Revision) -> usize {
+        if revision.main < self.first {
+            return 0;
+        }
+        self.position_without_gaps(revision)
+            .unwrap_or_else(|| self.rows.partition_point(|row| row.revision < revision))
+    }
+
+    /// Counts back from the newest revision, so that old gaps cost nothing.
+    fn position_without_gaps(&self, revision: Revision) -> Option<usize> {
+        let newer = usize::try_from(self.rows.back()?.revision.main - revision.main).ok()?;
+        let start = self.starts[self.starts.len().checked_sub(newer + 1)?];
+        let position = (start - self.evicted) as usize + revision.sub as usize;
+        (self.rows.get(position)?.revision == revision).then_some(position)
     }
 
     /// Evicts the oldest durable revisions until the size limit is met or about `max` rows are evicted. The caller must
@@ -90,11 +94,12 @@ impl RecentRows {
     pub(crate) fn evict(&mut self, durable: i64, max: usize) -> Vec<Row> {
         let mut out = Vec::new();
         while self.bytes > self.bound_bytes
-            && self.first <= durable
-            && !self.starts.is_empty()
+            && let Some(oldest) = self.rows.front().map(|row| row.revision.main)
+            && oldest <= durable
             && out.len() < max
         {
             self.evict_first_revision(&mut out);
+            self.first = oldest + 1;
         }
         out
     }
@@ -110,7 +115,6 @@ impl RecentRows {
             out.push(row);
         }
         self.evicted += end as u64;
-        self.first += 1;
     }
 }
 

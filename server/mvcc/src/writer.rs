@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! begin .. put/delete_range .. commit    one record, at most one new revision
+//! copy                                   a row of another store, at its revision there
 //! set, compact                           small tables, compaction
 //! seal                                   ends the entry: readers see it, the flusher may write it
 //! ```
@@ -80,6 +81,39 @@ impl Writer {
             sub: 0,
             writer: self,
         }
+    }
+
+    /// The store's revision, with the current entry.
+    pub fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// Appends a row of another store with its revisions and version, and returns the version that it replaces.
+    ///
+    /// Rows must come in order, and all rows of a revision in one entry. Revisions may be left out; the caller must then
+    /// compact past them before readers may use the store. A row without a key only moves the revision.
+    pub fn copy(
+        &mut self,
+        revision: Revision,
+        tombstone: bool,
+        kv: &KeyValueRef<'_>,
+    ) -> Option<Meta> {
+        let head = Meta {
+            create_revision: kv.create_revision,
+            mod_revision: revision,
+            version: kv.version,
+            lease: kv.lease,
+        };
+        let mut state = self.shared.state.write();
+        let previous = match (kv.key, tombstone) {
+            ([], _) => None,
+            (key, true) => state.index.delete(key, revision),
+            (key, false) => state.index.put_with(key, revision, |_| head),
+        };
+        drop(state);
+        self.push(revision, previous.as_ref(), tombstone, kv);
+        self.revision = revision.main;
+        previous
     }
 
     /// The number of keys in a range. `end` follows etcd's convention, as in [`Query`]. The count comes from the

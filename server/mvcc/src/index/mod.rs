@@ -58,13 +58,23 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
     ///
     /// `revision` must be greater than that of every earlier write. A key that is not live is created, with version 1.
     pub fn put(&mut self, key: &[u8], revision: Revision, lease: i64) -> Option<Meta> {
+        self.put_with(key, revision, |previous| next(previous, revision, lease))
+    }
+
+    /// Like [`put`](Self::put), with the metadata that `head` returns for the replaced version.
+    pub fn put_with(
+        &mut self,
+        key: &[u8],
+        revision: Revision,
+        head: impl FnOnce(Option<Meta>) -> Meta,
+    ) -> Option<Meta> {
         let mut path = std::mem::take(&mut self.path);
         let id = self.tree.descend(key, &mut path);
         let leaf = self.tree.leaves.get_mut(id);
         let previous = match leaf.keys.search(key) {
             Ok(i) => {
                 let previous = leaf.entry(i).meta();
-                let head = next(previous, revision, lease);
+                let head = head(previous);
                 leaf.change(i, |entry| entry.advance(revision, Some(&head)));
                 if previous.is_none() {
                     self.tree.count(&path, true);
@@ -72,7 +82,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
                 previous
             }
             Err(i) => {
-                let entry = Entry::new(revision, Some(&next(None, revision, lease)));
+                let entry = Entry::new(revision, Some(&head(None)));
                 self.tree.insert(id, i, key, entry, &mut path);
                 None
             }
