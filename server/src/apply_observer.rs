@@ -1,14 +1,16 @@
 //! Passes the events of consensus to the other parts of the member: applied entries to watches,
-//! leases and tokens, and changes of leadership to the lessor. It must not block, because consensus
+//! leases and tokens, and changes of leadership and role to the lessor. It must not block, because consensus
 //! waits for it.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::AlarmType;
+use keystead_proto::internal::Role;
 use keystead_raft::{Observer, ResponseFuture};
-use keystead_state::{AlarmChange, Applied, AuthChange, Reader};
+use keystead_state::{AlarmChange, Applied, AuthChange, Reader, RoleState};
 use keystead_storage::wal::EntryId;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::auth::{PeerPort, Tokens};
@@ -27,6 +29,35 @@ pub(crate) struct ApplyObserver {
     pub(crate) changes: ChangeQueue,
     pub(crate) publisher: Publisher,
     pub(crate) removed: watch::Sender<bool>,
+    /// Ends the open calls that depend on the cluster's role.
+    pub(crate) interruptions: watch::Sender<()>,
+    /// None until consensus has started. The lock orders the start and the changes of role.
+    pub(crate) reader: Mutex<Option<Reader>>,
+}
+
+impl ApplyObserver {
+    /// Takes the role that the member has after its start, and all later ones.
+    pub(crate) fn started(&self, reader: Reader) {
+        *self.reader.lock() = Some(reader);
+        self.follow_role();
+    }
+
+    fn follow_role(&self) {
+        let reader = self.reader.lock();
+        let Some(state) = reader.as_ref().map(Reader::role_state) else {
+            return;
+        };
+        if state.cluster_id != 0 {
+            self.headers.set_cluster_id(state.cluster_id);
+        }
+        self.lessor.set_paused(state.role != Role::Primary);
+        if state.role != Role::Primary {
+            self.interruptions.send_replace(());
+        }
+        if state != RoleState::default() {
+            tracing::info!(role = state.role.as_str_name(), "the cluster's role");
+        }
+    }
 }
 
 impl Observer for ApplyObserver {
@@ -34,9 +65,15 @@ impl Observer for ApplyObserver {
         self.lessor.applied(&applied.lease_changes);
         for change in &applied.auth_changes {
             self.tokens.follow(change);
-            if matches!(change, AuthChange::Enabled) {
-                self.peer_port.authentication_is_on();
+            match change {
+                AuthChange::Enabled => self.peer_port.authentication_is_on(),
+                // The clients open their watches again, and their permissions are checked then.
+                AuthChange::Replaced => self.interruptions.send_replace(()),
+                _ => {}
             }
+        }
+        if applied.role_changed {
+            self.follow_role();
         }
         let sealed = &applied.sealed;
         self.publisher.publish(&sealed.rows, sealed.payload_bytes);
@@ -49,6 +86,7 @@ impl Observer for ApplyObserver {
         if reader.auth_enabled() {
             self.peer_port.authentication_is_on();
         }
+        self.follow_role();
         self.publisher.report_gap();
     }
 

@@ -1,8 +1,8 @@
 //! Automatic compaction, as set by etcd's flags `--auto-compaction-mode` and
 //! `--auto-compaction-retention`.
 //!
-//! It runs on every member, but only the leader compacts. [`Schedule`] decides when and what to
-//! compact. It reads no clock, so tests can run it through hours.
+//! It runs on every member, but only the leader of a primary compacts. [`Schedule`] decides when and
+//! what to compact. It reads no clock, so tests can run it through hours.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::CompactionRequest;
-use keystead_proto::internal::RecordKind;
+use keystead_proto::internal::{RecordKind, Role};
 use keystead_state::Refusal;
 use prost::Message;
 
@@ -31,7 +31,7 @@ pub async fn run(member: Arc<LocalMember>) {
     loop {
         schedule.record(member.reader.store().current());
         tokio::time::sleep(schedule.interval()).await;
-        if !member.consensus.status().is_leader {
+        if !member.consensus.status().is_leader || member.role() != Role::Primary {
             continue;
         }
         if let Some(revision) = schedule.due(Instant::now(), member.reader.store().current())

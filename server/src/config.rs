@@ -5,6 +5,7 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_bootstrap::SelfSigned;
@@ -15,6 +16,7 @@ use keystead_tls as tls;
 pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
+use crate::follower::Follower;
 
 /// The etcd release that this member behaves like and reports by default.
 pub const REPORTED_VERSION: &str = "3.6.16";
@@ -119,6 +121,9 @@ pub struct Config {
     /// The bcrypt cost of password hashes, from [`crate::auth::MIN_BCRYPT_COST`] to
     /// [`crate::auth::MAX_BCRYPT_COST`].
     pub bcrypt_cost: u32,
+    /// Follows the source, if the member is a standby. With it, a member without data serves none until it has copied
+    /// those of the source.
+    pub follower: Option<Arc<dyn Follower>>,
     /// The settings of consensus and storage. The start replaces those that follow from the fields
     /// above or from the data directory, such as the paths, ids and certificates.
     pub consensus: raft::Config,
@@ -295,6 +300,7 @@ impl Default for Config {
             traces: None,
             warn_after: WarnAfter::default(),
             bcrypt_cost: DEFAULT_BCRYPT_COST,
+            follower: None,
             consensus: default_consensus(),
         }
     }

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use keystead_proto::internal::Role;
 use keystead_state::Refusal;
 use keystead_state::nesting::Undecodable;
 pub use tonic::Code;
@@ -14,6 +15,8 @@ pub struct GrpcStatus {
     pub code: Code,
     /// The text. etcd's clients compare it literally.
     pub message: Cow<'static, str>,
+    /// The cluster's role, if that is why the call is refused. It travels in a trailer, because the text must be etcd's.
+    pub role: Option<Role>,
 }
 
 impl GrpcStatus {
@@ -75,6 +78,7 @@ impl GrpcStatus {
         Self {
             code,
             message: Cow::Borrowed(text),
+            role: None,
         }
     }
 
@@ -83,6 +87,16 @@ impl GrpcStatus {
         Self {
             code,
             message: message.into(),
+            role: None,
+        }
+    }
+
+    /// A refusal that ends a stream, whose client should open it again elsewhere. Go's client gives up its watches for
+    /// good after any code but UNAVAILABLE.
+    pub fn reopen(refusal: Refusal) -> Self {
+        Self {
+            code: Code::Unavailable,
+            ..refusal.into()
         }
     }
 
@@ -214,6 +228,16 @@ impl From<Refusal> for GrpcStatus {
                 FailedPrecondition,
                 "etcdserver: rpc not supported for learner",
             ),
+            // After exactly this error, etcd's clients repeat even a write at their next endpoint.
+            Refusal::NotPrimary(role) => Self {
+                role: Some(role),
+                ..Refusal::LearnerUnsupported.into()
+            },
+            Refusal::HasOwnData
+            | Refusal::OutOfOrder
+            | Refusal::StillLoading
+            | Refusal::NotDemotable => Self::new(FailedPrecondition, refusal.to_string()),
+            Refusal::BumpTooLarge => Self::new(InvalidArgument, refusal.to_string()),
             Refusal::UserNameEmpty => Self::of(InvalidArgument, "etcdserver: user name is empty"),
             Refusal::UserExists => {
                 Self::of(FailedPrecondition, "etcdserver: user name already exists")

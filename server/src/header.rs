@@ -7,7 +7,7 @@ use keystead_proto::etcdserverpb::ResponseHeader;
 
 /// The ids and the term in the response headers of this member.
 pub struct Headers {
-    cluster_id: u64,
+    cluster_id: AtomicU64,
     member_id: u64,
     raft_term: AtomicU64,
 }
@@ -15,7 +15,7 @@ pub struct Headers {
 impl Headers {
     pub fn new(cluster_id: u64, member_id: u64) -> Self {
         Self {
-            cluster_id,
+            cluster_id: AtomicU64::new(cluster_id),
             member_id,
             raft_term: AtomicU64::new(0),
         }
@@ -26,6 +26,11 @@ impl Headers {
         self.member_id
     }
 
+    /// Sets the cluster id of all further headers. A standby has that of its source, also after its promotion.
+    pub fn set_cluster_id(&self, cluster_id: u64) {
+        self.cluster_id.store(cluster_id, Ordering::Relaxed);
+    }
+
     /// Sets the term of all further headers.
     pub fn set_term(&self, term: u64) {
         self.raft_term.store(term, Ordering::Relaxed);
@@ -34,7 +39,7 @@ impl Headers {
     /// Creates a header with `revision`.
     pub fn at(&self, revision: i64) -> ResponseHeader {
         ResponseHeader {
-            cluster_id: self.cluster_id,
+            cluster_id: self.cluster_id.load(Ordering::Relaxed),
             member_id: self.member_id,
             revision,
             raft_term: self.raft_term.load(Ordering::Relaxed),

@@ -15,6 +15,7 @@ use keystead_state::{Limits, Refusal};
 use keystead_storage::data_dir::{DataDir, DataDirError};
 use keystead_tls::{Acceptor, Connector, Handshakes};
 use keystead_traces::Export;
+use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -31,6 +32,7 @@ use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
 use crate::service::{Services, rpcs};
 use crate::snapshot::{RestoreError, adopt};
+use crate::standby::Standby;
 use crate::watch::{HubQueue, Publisher};
 use crate::{compactor, corruption, member_attributes, open_files};
 
@@ -52,6 +54,7 @@ pub struct RunningMember {
     stop: watch::Sender<bool>,
     addresses: Vec<ListenAddress>,
     was_removed: watch::Receiver<bool>,
+    standby: Standby,
     /// The socket files of the peer port.
     _peer_files: SocketFiles,
     /// Sends the last spans when it is dropped, after all calls have ended.
@@ -164,6 +167,9 @@ impl RunningMember {
             config.consensus.election_timeout,
             config.lease_checkpoint_interval,
         ));
+        // The role is known only when consensus has started.
+        lessor.set_paused(true);
+        let (interrupt, interruptions) = watch::channel(());
         let (removed, was_removed) = watch::channel(false);
         let (changes, queued_changes) = member_changes::channel();
         let (publisher, hub_queues) = Publisher::new(shard_count(&config));
@@ -176,6 +182,8 @@ impl RunningMember {
             changes,
             publisher,
             removed,
+            interruptions: interrupt,
+            reader: Mutex::new(None),
         });
         let (peers, _peer_files) = peers.for_peers();
         let (consensus, reader) = Consensus::start(
@@ -187,6 +195,7 @@ impl RunningMember {
             observer.peer_port.authentication_is_on();
         }
         lessor.adopt(|| reader.leases());
+        observer.started(reader.clone());
         let rpcs: Vec<_> = rpcs().collect();
         let metrics = Metrics::new(
             hub_queues.len(),
@@ -198,6 +207,8 @@ impl RunningMember {
         let (stop, stopping) = watch::channel(false);
         let member = Arc::new(LocalMember {
             passwords: Passwords::new(config.bcrypt_cost),
+            awaits_source: AtomicBool::new(config.follower.is_some()),
+            interruptions,
             metrics,
             traces: export.as_ref().map(Export::traces),
             tokens,
@@ -208,6 +219,7 @@ impl RunningMember {
             was_current: AtomicBool::new(false),
             stopping,
         });
+        let standby = Standby::new(&member, lessor.clone())?;
         let runtime = Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             let mut was_removed = was_removed.clone();
@@ -228,6 +240,7 @@ impl RunningMember {
             stop,
             addresses,
             was_removed,
+            standby,
             _peer_files,
             _export: export,
         })
@@ -242,6 +255,11 @@ impl RunningMember {
     /// again.
     pub fn was_removed(&self) -> Removal {
         Removal(self.was_removed.clone())
+    }
+
+    /// The handle through which a [follower](crate::standby::Follower) feeds this member.
+    pub fn standby(&self) -> Standby {
+        self.standby.clone()
     }
 
     /// Stops the member. It accepts no further calls, gives open ones some time to end, and flushes

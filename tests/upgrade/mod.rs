@@ -12,6 +12,8 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_proto::internal::{Downgrade, Record, RecordKind};
 use keystead_proto::peer::{Forward, Hello, Reason, Roster, Welcome, answer, ask};
+use keystead_proto::replication::DemoteRequest;
+use keystead_proto::replication::replication_client::ReplicationClient;
 use keystead_tests::{Cluster, Kind, Server, Unary, free_address};
 use prost::Message as _;
 use tokio::net::TcpListener;
@@ -167,6 +169,34 @@ async fn a_newer_format_is_used_only_when_all_understand_it_and_then_keeps_older
         welcome.refusal.contains(&format!("{learner} is too old")),
         "{welcome:?}"
     );
+}
+
+#[tokio::test]
+async fn a_cluster_changes_its_role_only_when_all_members_know_roles() {
+    let cluster = WithLearner::start().await;
+    let mut replication = ReplicationClient::new(cluster.leader.channel());
+    let older = format!(
+        "needs format 3 on every member, but member {:x} runs an older release",
+        cluster.hello.from
+    );
+    for kind in [RecordKind::Follow, RecordKind::Copy, RecordKind::RoleChange] {
+        let refusal = cluster
+            .forward_as(2, record(kind, b""))
+            .await
+            .expect("a refusal");
+        assert!(refusal.contains(&older), "{refusal}");
+    }
+    let refused = replication
+        .demote(DemoteRequest {})
+        .await
+        .expect_err("a member is older");
+    assert!(refused.message().contains(&older), "{refused}");
+    cluster.dial_as(3).await;
+    replication
+        .demote(DemoteRequest {})
+        .await
+        .expect("all members know roles");
+    assert!(cluster.dial_as(2).await.1.refusal.contains("is too old"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

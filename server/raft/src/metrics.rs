@@ -13,7 +13,7 @@ use keystead_storage::flusher;
 use parking_lot::Mutex;
 
 /// Record kinds with a histogram of their own, with room for later ones.
-const KINDS: usize = 32;
+const KINDS: usize = 40;
 
 /// From 0.1 ms to 52 s.
 static APPLIES: [u64; 20] = doubling(100_000);
@@ -289,6 +289,7 @@ mod tests {
             record(RecordKind::DeleteRange),
         ];
         let applied = Applied {
+            role_changed: false,
             outcomes: vec![
                 Ok(Reply::Put(Default::default())),
                 Err(Refusal::LeaseNotFound),

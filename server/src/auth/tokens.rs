@@ -107,7 +107,7 @@ impl Tokens {
             AuthChange::TokenAssigned { user, token } => tokens.assign(token, user),
             AuthChange::TokensRevoked { user } => tokens.revoke(user),
             AuthChange::Disabled => tokens.clear(),
-            AuthChange::Enabled => {}
+            AuthChange::Enabled | AuthChange::Replaced => {}
         }
     }
 

@@ -2,6 +2,7 @@
 
 use http::request::Parts;
 use http::{Response, StatusCode, header};
+use keystead_proto::internal::Role;
 use serde::Serialize;
 
 use super::probes::read;
@@ -15,7 +16,7 @@ struct Health {
 }
 
 /// Answers `/health`. The parameter `exclude` names an alarm to ignore. With `serializable=true`,
-/// the answer does not depend on the other members.
+/// the answer depends neither on the other members nor on the cluster's role.
 pub(super) async fn answer(member: &LocalMember, head: &Parts) -> Answer {
     if let Some(refusal) = refuse_other_than_get(&head.method) {
         return refusal;
@@ -28,7 +29,10 @@ pub(super) async fn answer(member: &LocalMember, head: &Parts) -> Answer {
     };
     let output = serde_json::to_string(&health).expect("two texts have a JSON form");
     if health.health == "false" {
-        tracing::warn!(output, "/health error");
+        // A load balancer asks a standby all the time.
+        if member.role() == Role::Primary {
+            tracing::warn!(output, "/health error");
+        }
         return text(StatusCode::SERVICE_UNAVAILABLE, output);
     }
     let mut answer = Response::new(output.into());
@@ -51,6 +55,10 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     let serializable = query::values(head, "serializable")
         .next()
         .is_some_and(|value| value == "true");
+    let role = member.role();
+    if !serializable && role != Role::Primary {
+        return Some(format!("ROLE {}", role.as_str_name()));
+    }
     if !serializable && member.consensus.status().leader == 0 {
         return Some("RAFT NO LEADER".to_owned());
     }

@@ -4,19 +4,21 @@
 use http::StatusCode;
 use http::request::Parts;
 use keystead_proto::etcdserverpb::{AlarmType, RangeRequest};
+use keystead_proto::internal::Role;
 use keystead_state::{Refusal, range};
 use tokio::time::timeout;
 
 use super::{Answer, query, refuse_other_than_get, text};
 use crate::error::GrpcStatus;
 use crate::local_member::LocalMember;
+use crate::role::Needs;
 
 /// The checks of `/livez`: the member itself works.
 const LIVE: &[Check] = &[Check::SerializableRead];
 /// The checks of `/readyz`: the member can serve clients.
 const READY: &[Check] = &[
     Check::DataCorruption,
-    Check::SerializableRead,
+    Check::ServedRead,
     Check::LinearizableRead,
     Check::NonLearner,
 ];
@@ -33,6 +35,8 @@ pub(super) struct Probe {
 enum Check {
     DataCorruption,
     SerializableRead,
+    /// A serializable read that a client would get, too.
+    ServedRead,
     LinearizableRead,
     NonLearner,
 }
@@ -84,11 +88,14 @@ impl Probe {
             }
         }
         if failed {
-            tracing::error!(
-                path = head.uri.path(),
-                reason = report,
-                "Health check error"
-            );
+            // A load balancer asks a standby all the time.
+            if member.role() == Role::Primary {
+                tracing::error!(
+                    path = head.uri.path(),
+                    reason = report,
+                    "Health check error"
+                );
+            }
             return text(StatusCode::SERVICE_UNAVAILABLE, report);
         }
         if query::values(head, "verbose").next().is_none() {
@@ -103,7 +110,7 @@ impl Check {
     fn name(self) -> &'static str {
         match self {
             Self::DataCorruption => "data_corruption",
-            Self::SerializableRead => "serializable_read",
+            Self::SerializableRead | Self::ServedRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
         }
@@ -122,7 +129,18 @@ impl Check {
                 }
             }
             Self::SerializableRead => read(member, true).await.map_err(text),
-            Self::LinearizableRead => read(member, false).await.map_err(text),
+            Self::ServedRead => {
+                member
+                    .require_role(Needs::Data)
+                    .map_err(|refusal| refusal.to_string())?;
+                read(member, true).await.map_err(text)
+            }
+            Self::LinearizableRead => {
+                member
+                    .require_role(Needs::Primary)
+                    .map_err(|refusal| refusal.to_string())?;
+                read(member, false).await.map_err(text)
+            }
             Self::NonLearner if member.consensus.is_learner() => {
                 Err("not supported for learner".to_owned())
             }

@@ -6,7 +6,7 @@
 //! short lookups.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::LeaseCheckpoint;
@@ -24,8 +24,11 @@ pub struct Lessor {
     /// The time that a new leader adds to each lease, because clients could not renew while there
     /// was no leader.
     grace: Duration,
-    /// The term in which this member leads; 0 while it does not.
+    /// The term in which this member leads; 0 while it does not, or while the lessor is paused.
     leading: AtomicU64,
+    /// The term in which this member leads, also during a pause. Both change under the lock of `deadlines`.
+    elected: AtomicU64,
+    paused: AtomicBool,
     checkpoint_interval: Option<Duration>,
     deadlines: Mutex<Deadlines>,
     /// Wakes the checkpointer when a renewal waits for a checkpoint to be cleared.
@@ -68,6 +71,8 @@ impl Lessor {
             clock,
             grace,
             leading: AtomicU64::new(0),
+            elected: AtomicU64::new(0),
+            paused: AtomicBool::new(false),
             checkpoint_interval,
             deadlines: Mutex::new(Deadlines::new(checkpoint_interval)),
             clear_requests: Notify::new(),
@@ -131,8 +136,26 @@ impl Lessor {
     /// its last checkpoint.
     pub fn leader_changed(&self, term: Option<u64>) {
         let mut deadlines = self.deadlines.lock();
-        self.leading.store(term.unwrap_or(0), Ordering::Release);
-        if term.is_some() && !failpoint!(KeepOldDeadlines) {
+        self.elected.store(term.unwrap_or(0), Ordering::Relaxed);
+        self.update_leading(&mut deadlines);
+    }
+
+    /// While the lessor is paused, it neither renews nor expires leases, as if this member did not lead. A cluster that
+    /// is not a primary pauses it. The end of a pause counts as an election.
+    pub fn set_paused(&self, paused: bool) {
+        let mut deadlines = self.deadlines.lock();
+        if self.paused.swap(paused, Ordering::Relaxed) != paused {
+            self.update_leading(&mut deadlines);
+        }
+    }
+
+    fn update_leading(&self, deadlines: &mut Deadlines) {
+        let term = match self.paused.load(Ordering::Relaxed) {
+            true => 0,
+            false => self.elected.load(Ordering::Relaxed),
+        };
+        self.leading.store(term, Ordering::Release);
+        if term != 0 && !failpoint!(KeepOldDeadlines) {
             deadlines.restart(self.clock.now(), self.grace);
         } else {
             deadlines.release_waiting();

@@ -16,6 +16,7 @@ mod queues;
 mod server;
 mod shard;
 mod slow_request;
+mod standby;
 mod store;
 
 use std::sync::Arc;
@@ -104,6 +105,7 @@ pub fn render(member: &LocalMember) -> String {
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
     changes::collect(member, &mut families);
+    standby::collect(member, &mut families);
     process::collect(&mut families);
     families.text()
 }

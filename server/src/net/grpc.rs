@@ -27,6 +27,8 @@ const FRAME_BYTES: usize = 16 << 10;
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+/// The trailer with [`GrpcStatus::role`].
+pub(super) const ROLE: HeaderName = HeaderName::from_static("keystead-role");
 
 /// The headers of a request that services use.
 #[derive(Clone, Debug, Default)]
@@ -422,6 +424,9 @@ fn trailers(status: &GrpcStatus) -> HeaderMap {
         GRPC_MESSAGE,
         HeaderValue::try_from(message).expect("percent-encoded text is visible ASCII"),
     );
+    if let Some(role) = status.role {
+        trailers.insert(ROLE, HeaderValue::from_static(role.as_str_name()));
+    }
     trailers
 }
 

@@ -14,7 +14,7 @@ use keystead_state::Refusal;
 use tokio::sync::{OnceCell, watch};
 
 use super::connection::{SMALL_FRAMES_BUDGET_BYTES, serve_http2};
-use super::grpc::{Closed, Incoming, Outgoing};
+use super::grpc::{Closed, Incoming, Outgoing, ROLE};
 use super::socket::{Client, ClientSocket};
 use super::{ConnectionLimits, Handler};
 use crate::error::{Code, GrpcStatus};
@@ -143,7 +143,12 @@ impl Answers {
 fn check_status(headers: &HeaderMap) -> Result<(), GrpcStatus> {
     match tonic::Status::from_header_map(headers) {
         Some(status) if status.code() != Code::Ok => {
-            Err(GrpcStatus::new(status.code(), status.message().to_owned()))
+            let mut message = status.message().to_owned();
+            // The gateway's clients get no trailers.
+            if let Some(role) = headers.get(ROLE).and_then(|role| role.to_str().ok()) {
+                message += &format!(" (the cluster is not a primary; its role is {role})");
+            }
+            Err(GrpcStatus::new(status.code(), message))
         }
         _ => Ok(()),
     }

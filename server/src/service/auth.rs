@@ -65,15 +65,15 @@ impl Auth {
         metadata: &Metadata,
         _: AuthStatusRequest,
     ) -> Result<AuthStatusResponse, GrpcStatus> {
-        let status = |auth: &state::Auth, caller: state::Caller<'_>| {
-            auth.permit_admin(caller.user)?;
-            Ok((auth.enabled(), auth.revision()))
-        };
-        let (header, (enabled, auth_revision)) = self.query(metadata, status).await?;
+        // Unlike the other queries, a cluster answers this one in every role.
+        let caller = self.member.caller(metadata).await?;
+        self.member.consensus.read_barrier().await?;
+        let auth = self.member.reader.auth();
+        auth.permit_admin(caller.view().user)?;
         Ok(AuthStatusResponse {
-            header,
-            enabled,
-            auth_revision,
+            header: Some(self.member.header()),
+            enabled: auth.enabled(),
+            auth_revision: auth.revision(),
         })
     }
 
@@ -303,7 +303,7 @@ impl Auth {
         read: impl FnOnce(&state::Auth, state::Caller<'_>) -> Result<A, Refusal>,
     ) -> Result<(Option<ResponseHeader>, A), GrpcStatus> {
         let caller = self.member.caller(metadata).await?;
-        self.member.consensus.read_barrier().await?;
+        self.member.primary_read_barrier().await?;
         let answer = read(&self.member.reader.auth(), caller.view())?;
         Ok((Some(self.member.header()), answer))
     }

@@ -33,8 +33,8 @@ impl ClientRequests {
 
     /// Makes a linearizable read.
     pub(super) async fn read(&self, request: &RangeRequest) -> Result<RangeAnswer, Refusal> {
-        let (consensus, reader) = (&self.member.consensus, &self.member.reader);
-        consensus.read_barrier().await?;
+        let reader = &self.member.reader;
+        self.member.primary_read_barrier().await?;
         let caller = self.member.caller(&self.metadata).await?;
         caller.permit(reader, |auth, caller| {
             auth.permit_read(caller, &request.key, &request.range_end)

@@ -23,6 +23,7 @@ use crate::error::{Code, GrpcStatus};
 use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
+use crate::role::{Needs, RoleMonitor};
 use crate::task::spawn_local;
 use crate::watch::{Change, Changes, KeyRange, WaitError};
 
@@ -176,6 +177,7 @@ impl Election {
             Ok(request) => tokio::select! {
                 status = self.send_leaders(&request.name, &metadata, incoming, &mut outgoing) => status,
                 status = self.stream_monitor.ended(&metadata) => status,
+                refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
             },
             Err(status) => status,
         };

@@ -23,6 +23,7 @@ use crate::local_member::LocalMember;
 use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
 use crate::proposals::Proposals;
+use crate::role::Needs;
 use crate::task::spawn_local;
 
 /// The KV service of one shard.
@@ -143,13 +144,16 @@ impl Kv {
         );
     }
 
-    /// Calls `then` when the applied state is current, at once if that is already known.
+    /// Calls `then` when the applied state is current, at once if that is already known. Only a primary's can be.
     fn when_current(
         &self,
         metadata: Metadata,
         responder: Responder,
         then: impl FnOnce(&Self, Metadata, Responder) + 'static,
     ) {
+        if let Err(refusal) = self.member.require_role(Needs::Primary) {
+            return responder.refuse(&refusal.into());
+        }
         match self.member.consensus.try_read_barrier() {
             Some(Ok(())) => then(self, metadata, responder),
             Some(Err(refusal)) => responder.refuse(&refusal.into()),
@@ -163,6 +167,11 @@ impl Kv {
 
     fn read_txn(&self, message: &Bytes) -> Result<TxnRequest, GrpcStatus> {
         let request = nesting::decode_txn(message)?;
+        if let Err(refusal) = self.member.require_role(Needs::Primary)
+            && !txn::is_serializable(&request)
+        {
+            return Err(refusal.into());
+        }
         self.member.admit_cost(quota::txn_cost(&request))?;
         check::txn(&request, self.member.config.max_txn_ops)?;
         Ok(request)
@@ -203,7 +212,7 @@ pub(super) async fn read_barrier(
     metadata: &Metadata,
 ) -> Result<(), GrpcStatus> {
     let limit = member.call_timeout(metadata);
-    match tokio::time::timeout(limit, member.consensus.read_barrier()).await {
+    match tokio::time::timeout(limit, member.primary_read_barrier()).await {
         Ok(current) => Ok(current?),
         Err(_) => Err(overdue(metadata, limit)),
     }
@@ -226,6 +235,7 @@ fn read_for(
     caller.permit(reader, |_, caller| reader.permit_txn(caller, request))?;
     let response = txn::read(&reader.store().view(), request)?;
     caller.still_permitted(reader)?;
+    member.require_role(Needs::Data)?;
     Ok(response)
 }
 

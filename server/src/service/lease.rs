@@ -26,6 +26,7 @@ use crate::local_member::LocalMember;
 use crate::net::grpc::{Incoming, Metadata, Outgoing, framed};
 use crate::net::{Call, Responder};
 use crate::proposals::Proposals;
+use crate::role::{Needs, RoleMonitor};
 use crate::task::spawn_local;
 
 /// How much of the storage quota a lease uses, as in etcd.
@@ -201,6 +202,7 @@ impl Lease {
         let status = tokio::select! {
             status = self.renew_until_end(&metadata, &mut incoming, &mut outgoing) => status,
             status = self.stream_monitor.ended(&metadata) => status,
+            refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
         };
         outgoing.finish(status);
     }

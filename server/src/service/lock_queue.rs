@@ -19,6 +19,7 @@ use prost::Message;
 use super::client_requests::ClientRequests;
 use super::lease::grant_record;
 use crate::error::{Code, GrpcStatus};
+use crate::role::{Needs, RoleMonitor};
 use crate::watch::{Changes, KeyRange, WaitError};
 
 /// The TTL of the lease that a client without one gets, as in etcd's sessions.
@@ -99,7 +100,8 @@ impl LockQueue {
         })
     }
 
-    /// Waits until all earlier entries are gone.
+    /// Waits until all earlier entries are gone. After a demotion the entry stays, so that the client keeps its place in
+    /// the cluster that takes over.
     pub(super) async fn wait_until_first(&self, entry: &QueueEntry) -> Result<(), GrpcStatus> {
         let earlier = RangeRequest {
             max_create_revision: entry.create_revision - 1,
@@ -111,7 +113,10 @@ impl LockQueue {
             let Some(last) = last else {
                 return Ok(());
             };
-            self.wait_deleted(last.key, header.revision).await?;
+            tokio::select! {
+                deleted = self.wait_deleted(last.key, header.revision) => deleted?,
+                refusal = RoleMonitor::new(&self.client.member, Needs::Primary).ended() => return Err(refusal.into()),
+            }
         }
     }
 
@@ -265,10 +270,12 @@ pub(super) fn wait_failed(error: WaitError) -> GrpcStatus {
 }
 
 /// Replaces the code of an error by UNKNOWN. etcd's Lock and Election go through its own client,
-/// which loses the codes of errors and keeps the texts.
+/// which loses the codes of errors and keeps the texts. A refusal by role keeps its code, so that clients
+/// try another endpoint.
 pub(super) fn without_code(status: GrpcStatus) -> GrpcStatus {
     match status.code {
         Code::Cancelled | Code::DeadlineExceeded => status,
+        _ if status.role.is_some() => status,
         _ => GrpcStatus::new(Code::Unknown, status.message),
     }
 }

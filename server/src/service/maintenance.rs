@@ -12,7 +12,7 @@ use keystead_proto::etcdserverpb::{
     DowngradeRequest, DowngradeResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
     MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
 };
-use keystead_proto::internal::RecordKind;
+use keystead_proto::internal::{RecordKind, Role};
 use keystead_state::{Refusal, Reply};
 use prost::Message;
 
@@ -203,7 +203,7 @@ impl Maintenance {
         }
     }
 
-    /// Returns the member's problems with etcd's texts.
+    /// Returns the member's problems with etcd's texts, and its role unless it is a primary.
     fn errors(&self, leader: u64) -> Vec<String> {
         let no_leader =
             (leader == 0).then(|| GrpcStatus::from(Refusal::NoLeader).message.into_owned());
@@ -215,7 +215,9 @@ impl Maintenance {
                 member => format!("memberID:{member} alarm:{kind} "),
             }
         });
-        no_leader.into_iter().chain(alarms).collect()
+        let role = self.member.role();
+        let role = (role != Role::Primary).then(|| format!("role:{} ", role.as_str_name()));
+        no_leader.into_iter().chain(alarms).chain(role).collect()
     }
 }
 

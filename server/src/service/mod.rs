@@ -46,6 +46,7 @@ use crate::metrics::{ClientMeter, ShardMetrics};
 use crate::net::grpc::Metadata;
 use crate::net::{Call, Handler, HttpRequest, Responder, ResponseBody};
 use crate::proposals::Proposals;
+use crate::rpc::Streaming;
 use crate::task::spawn_local;
 use crate::watch::{Hub, HubQueue, Limits};
 
@@ -58,6 +59,7 @@ use lease::Lease;
 use lock::Lock;
 use maintenance::Maintenance;
 pub(crate) use maintenance::STORAGE_VERSION;
+use replication::Replication;
 use routes::Route;
 pub(crate) use routes::rpcs;
 use stream_monitor::StreamMonitor;
@@ -76,6 +78,7 @@ pub struct Services {
     auth: Auth,
     cluster: Cluster,
     maintenance: Maintenance,
+    replication: Replication,
 }
 
 impl Services {
@@ -107,6 +110,7 @@ impl Services {
             auth: Auth::new(member.clone()),
             cluster: Cluster::new(member.clone()),
             maintenance: Maintenance::new(member.clone()),
+            replication: Replication::new(member.clone()),
             metrics,
             member: member.clone(),
         }
@@ -122,8 +126,8 @@ impl Handler for Services {
 
     fn handle(self: &Rc<Self>, mut call: Call) {
         let route = routes::find(call.path());
-        if let Err(refusal) = self.check(route, &call) {
-            return call.refuse(&refusal.into());
+        if let Err(status) = self.check(route, &call) {
+            return call.refuse(&status);
         }
         let Some(route) = route else {
             let text = routes::describe_unknown(call.path());
@@ -148,11 +152,19 @@ impl Handler for Services {
 
 impl Services {
     /// Checks the rules that apply to all calls, in etcd's order.
-    fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), Refusal> {
-        if self.member.consensus.is_learner() && !route.is_some_and(|route| route.on_learners) {
-            return Err(Refusal::LearnerUnsupported);
+    fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), GrpcStatus> {
+        if let Some(route) = route
+            && let Err(refusal) = self.member.require_role(route.needs)
+        {
+            return Err(match route.rpc.streaming {
+                Streaming::Both => GrpcStatus::reopen(refusal),
+                Streaming::Neither | Streaming::Server => refusal.into(),
+            });
         }
-        self.member.require_leader(&call.metadata)
+        if self.member.consensus.is_learner() && !route.is_some_and(|route| route.on_learners) {
+            return Err(Refusal::LearnerUnsupported.into());
+        }
+        Ok(self.member.require_leader(&call.metadata)?)
     }
 }
 

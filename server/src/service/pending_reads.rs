@@ -71,7 +71,7 @@ impl PendingReads {
 
     async fn answer_arrived(self: Rc<Self>) {
         let mut reads = self.arrived.take();
-        let mut barrier = pin!(self.member.consensus.read_barrier());
+        let mut barrier = pin!(self.member.primary_read_barrier());
         while let Some(deadline) = reads.iter().map(|read| read.deadline).min() {
             tokio::select! {
                 biased;

@@ -15,6 +15,7 @@ use crate::auth::Caller;
 use crate::local_member::LocalMember;
 use crate::net::Responder;
 use crate::net::grpc::{PREFIX_BYTES, put_prefix};
+use crate::role::Needs;
 use crate::task::spawn_local;
 
 /// Up to this many rows are read and encoded on the shard's thread. Larger answers get a thread of
@@ -74,6 +75,7 @@ fn respond(encoded: Result<Bytes, Refusal>, responder: Responder) {
 fn encode(member: &LocalMember, request: &RangeRequest, caller: &Caller) -> Result<Bytes, Refusal> {
     let answer = range::range(member.reader.store(), request)?;
     caller.still_permitted(&member.reader)?;
+    member.require_role(Needs::Data)?;
     let header = member.headers.at(answer.current);
     let length = body_bytes(Some(&header), &answer);
     let mut frame = BytesMut::with_capacity(PREFIX_BYTES + length);

@@ -16,6 +16,7 @@ use crate::error::GrpcStatus;
 use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
+use crate::role::Needs;
 use crate::task::spawn_local;
 
 /// The rows of the first chunk.
@@ -56,6 +57,7 @@ async fn stream(
     while !chunks.done {
         let message = chunks.next(member)?;
         caller.still_permitted(&member.reader)?;
+        member.require_role(Needs::Data)?;
         outgoing.try_send_framed(message);
         outgoing
             .ready()

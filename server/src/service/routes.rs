@@ -6,9 +6,11 @@ use keystead_raft::Urgency::{self, Bulk, Normal};
 use super::auth::Auth;
 use super::cluster::Cluster;
 use super::maintenance::Maintenance;
+use super::replication::Replication;
 use super::unary::serve;
 use super::{Services, health, range_stream, replication, snapshot_stream};
 use crate::net::Call;
+use crate::role::Needs;
 use crate::rpc::{KvOperation, Rpc, Streaming, split_path};
 
 /// A method, and how its calls are served.
@@ -19,6 +21,8 @@ pub(super) struct Route {
     pub(super) urgency: Option<Urgency>,
     /// Whether a learner serves the method, as in etcd.
     pub(super) on_learners: bool,
+    /// Decides in which roles the cluster serves the method. Some requests of the method may need more.
+    pub(super) needs: Needs,
 }
 
 type Serve = fn(&Services, Call);
@@ -28,19 +32,19 @@ type Serve = fn(&Services, Call);
 #[rustfmt::skip]
 static ROUTES: &[Route] = &[
     unary("/etcdserverpb.KV/Range", |s, call| s.kv.range(call))
-        .gateway(&["kv/range"]).operation(KvOperation::Range).on_learners(),
+        .gateway(&["kv/range"]).operation(KvOperation::Range).on_learners().on_standbys(),
     unary("/etcdserverpb.KV/Put", |s, call| s.kv.put(call))
         .gateway(&["kv/put"]).proposes(Bulk).operation(KvOperation::Put),
     unary("/etcdserverpb.KV/DeleteRange", |s, call| s.kv.delete_range(call))
         .gateway(&["kv/deleterange"]).proposes(Normal).operation(KvOperation::DeleteRange),
     unary("/etcdserverpb.KV/Txn", |s, call| s.kv.txn(call))
-        .gateway(&["kv/txn"]).proposes(Bulk).operation(KvOperation::Txn),
+        .gateway(&["kv/txn"]).proposes(Bulk).operation(KvOperation::Txn).on_standbys(),
     unary("/etcdserverpb.KV/Compact", |s, call| s.kv.compact(call))
         .gateway(&["kv/compaction"]).proposes(Normal),
-    server_stream("/etcdserverpb.KV/RangeStream", |s, call| range_stream::serve(&s.member, call)),
+    server_stream("/etcdserverpb.KV/RangeStream", |s, call| range_stream::serve(&s.member, call)).on_standbys(),
 
     bidi_stream("/etcdserverpb.Watch/Watch", |s, call| s.watch.watch(call))
-        .gateway(&["watch"]),
+        .gateway(&["watch"]).on_standbys(),
 
     unary("/etcdserverpb.Lease/LeaseGrant", |s, call| s.lease.grant(call))
         .gateway(&["lease/grant"]).proposes(Normal),
@@ -51,44 +55,44 @@ static ROUTES: &[Route] = &[
     unary("/etcdserverpb.Lease/LeaseTimeToLive", |s, call| s.lease.time_to_live(call))
         .gateway(&["lease/timetolive", "kv/lease/timetolive"]),
     unary("/etcdserverpb.Lease/LeaseLeases", |s, call| s.lease.leases(call))
-        .gateway(&["lease/leases", "kv/lease/leases"]),
+        .gateway(&["lease/leases", "kv/lease/leases"]).on_standbys(),
 
     unary("/etcdserverpb.Cluster/MemberAdd", |s, call| serve(call, &s.cluster, Cluster::member_add))
-        .gateway(&["cluster/member/add"]),
+        .gateway(&["cluster/member/add"]).any_role(),
     unary("/etcdserverpb.Cluster/MemberRemove", |s, call| serve(call, &s.cluster, Cluster::member_remove))
-        .gateway(&["cluster/member/remove"]),
+        .gateway(&["cluster/member/remove"]).any_role(),
     unary("/etcdserverpb.Cluster/MemberUpdate", |s, call| serve(call, &s.cluster, Cluster::member_update))
-        .gateway(&["cluster/member/update"]),
+        .gateway(&["cluster/member/update"]).any_role(),
     unary("/etcdserverpb.Cluster/MemberList", |s, call| serve(call, &s.cluster, Cluster::member_list))
-        .gateway(&["cluster/member/list"]),
+        .gateway(&["cluster/member/list"]).any_role(),
     unary("/etcdserverpb.Cluster/MemberPromote", |s, call| serve(call, &s.cluster, Cluster::member_promote))
-        .gateway(&["cluster/member/promote"]),
+        .gateway(&["cluster/member/promote"]).any_role(),
 
     unary("/etcdserverpb.Maintenance/Alarm", |s, call| serve(call, &s.maintenance, Maintenance::alarm))
-        .gateway(&["maintenance/alarm"]).proposes(Normal),
+        .gateway(&["maintenance/alarm"]).proposes(Normal).any_role(),
     unary("/etcdserverpb.Maintenance/Status", |s, call| serve(call, &s.maintenance, Maintenance::status))
-        .gateway(&["maintenance/status"]).on_learners(),
+        .gateway(&["maintenance/status"]).on_learners().any_role(),
     unary("/etcdserverpb.Maintenance/Defragment", |s, call| serve(call, &s.maintenance, Maintenance::defragment))
-        .gateway(&["maintenance/defragment"]),
+        .gateway(&["maintenance/defragment"]).any_role(),
     unary("/etcdserverpb.Maintenance/Hash", |s, call| serve(call, &s.maintenance, Maintenance::hash))
-        .gateway(&["maintenance/hash"]),
+        .gateway(&["maintenance/hash"]).any_role(),
     unary("/etcdserverpb.Maintenance/HashKV", |s, call| serve(call, &s.maintenance, Maintenance::hash_kv))
-        .gateway(&["maintenance/hashkv"]),
+        .gateway(&["maintenance/hashkv"]).any_role(),
     server_stream("/etcdserverpb.Maintenance/Snapshot", |s, call| snapshot_stream::serve(&s.member, call))
-        .gateway(&["maintenance/snapshot"]).on_learners(),
+        .gateway(&["maintenance/snapshot"]).on_learners().any_role(),
     unary("/etcdserverpb.Maintenance/MoveLeader", |s, call| serve(call, &s.maintenance, Maintenance::move_leader))
-        .gateway(&["maintenance/transfer-leadership"]),
+        .gateway(&["maintenance/transfer-leadership"]).any_role(),
     unary("/etcdserverpb.Maintenance/Downgrade", |s, call| serve(call, &s.maintenance, Maintenance::downgrade))
-        .gateway(&["maintenance/downgrade"]).proposes(Normal),
+        .gateway(&["maintenance/downgrade"]).proposes(Normal).any_role(),
 
     unary("/etcdserverpb.Auth/AuthEnable", |s, call| serve(call, &s.auth, Auth::auth_enable))
         .gateway(&["auth/enable"]).proposes(Normal),
     unary("/etcdserverpb.Auth/AuthDisable", |s, call| serve(call, &s.auth, Auth::auth_disable))
         .gateway(&["auth/disable"]).proposes(Normal),
     unary("/etcdserverpb.Auth/AuthStatus", |s, call| serve(call, &s.auth, Auth::auth_status))
-        .gateway(&["auth/status"]).proposes(Normal),
+        .gateway(&["auth/status"]).proposes(Normal).any_role(),
     unary("/etcdserverpb.Auth/Authenticate", |s, call| serve(call, &s.auth, Auth::authenticate))
-        .gateway(&["auth/authenticate"]).proposes(Normal),
+        .gateway(&["auth/authenticate"]).proposes(Normal).any_role(),
     unary("/etcdserverpb.Auth/UserAdd", |s, call| serve(call, &s.auth, Auth::user_add))
         .gateway(&["auth/user/add"]).proposes(Normal),
     unary("/etcdserverpb.Auth/UserGet", |s, call| serve(call, &s.auth, Auth::user_get))
@@ -132,10 +136,17 @@ static ROUTES: &[Route] = &[
     unary("/v3electionpb.Election/Resign", |s, call| s.election.resign(call))
         .gateway(&["election/resign"]).proposes(Normal),
 
-    server_stream("/keystead.replication.Replication/Changes", |s, call| replication::changes::serve(&s.member, call)),
+    server_stream("/keystead.replication.Replication/Changes", |s, call| replication::changes::serve(&s.member, call))
+        .any_role(),
+    unary("/keystead.replication.Replication/Status", |s, call| serve(call, &s.replication, Replication::status))
+        .on_learners().any_role(),
+    unary("/keystead.replication.Replication/Demote", |s, call| serve(call, &s.replication, Replication::demote))
+        .any_role(),
+    unary("/keystead.replication.Replication/Promote", |s, call| serve(call, &s.replication, Replication::promote))
+        .any_role(),
 
-    unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)),
-    server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)),
+    unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).any_role(),
+    server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).any_role(),
 ];
 
 /// Returns the route for the path of a call.
@@ -188,6 +199,7 @@ impl Route {
             serve,
             urgency: None,
             on_learners: false,
+            needs: Needs::Primary,
         }
     }
 
@@ -208,6 +220,16 @@ impl Route {
 
     const fn on_learners(mut self) -> Self {
         self.on_learners = true;
+        self
+    }
+
+    const fn on_standbys(mut self) -> Self {
+        self.needs = Needs::Data;
+        self
+    }
+
+    const fn any_role(mut self) -> Self {
+        self.needs = Needs::Nothing;
         self
     }
 }

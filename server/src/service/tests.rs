@@ -8,6 +8,7 @@ mod lease;
 mod lock;
 mod maintenance;
 mod port;
+mod standby;
 mod start;
 mod watch;
 

@@ -13,6 +13,7 @@ use keystead_mvcc::Store;
 use keystead_proto::etcdserverpb::watch_create_request::FilterType;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use keystead_proto::internal::Role;
 use keystead_state::Refusal;
 use prost::Message;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -24,6 +25,7 @@ use crate::header::Headers;
 use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
+use crate::role::{Needs, RoleMonitor};
 use crate::task::spawn_local;
 use crate::watch::{self, Create, Hub, Stream};
 
@@ -59,7 +61,9 @@ impl Watch {
     }
 
     async fn serve(self, metadata: Metadata, incoming: Incoming, outgoing: Outgoing) {
+        let role = RoleMonitor::new(&self.member, Needs::Data);
         let mut session = Session {
+            role: role.clone(),
             member: self.member.clone(),
             metadata: metadata.clone(),
             stream: self.hub.open(),
@@ -72,6 +76,7 @@ impl Watch {
         let status = tokio::select! {
             status = session.run() => status,
             status = self.stream_monitor.ended(&metadata) => status,
+            refusal = role.ended() => GrpcStatus::reopen(refusal),
         };
         session.outgoing.finish(status);
     }
@@ -82,6 +87,7 @@ struct Session {
     member: Arc<LocalMember>,
     /// Contains the token, which is checked for each new watcher.
     metadata: Metadata,
+    role: RoleMonitor,
     stream: Stream<Store>,
     incoming: Incoming,
     outgoing: Outgoing,
@@ -112,6 +118,10 @@ impl Session {
                 }
                 Step::HalfClosed => self.half_closed = true,
                 Step::Send(messages) => {
+                    // The messages may come from a history that is being loaded, or under other permissions.
+                    if let Err(refusal) = self.role.check() {
+                        return GrpcStatus::reopen(refusal);
+                    }
                     let large = messages.len() >= YIELD_BYTES;
                     self.outgoing.try_send_framed(messages);
                     self.writable = false;
@@ -178,6 +188,10 @@ impl Session {
         match decode_in_stream::<WatchRequest>(message)?.request_union {
             Some(RequestUnion::CreateRequest(request)) => match self.permit(&request).await {
                 Ok(()) => self.stream.create(&create(&request)).await,
+                // The token may be the source's. Go's client logs in again only for a new stream.
+                Err(refusal @ Refusal::InvalidAuthToken) if self.member.role() != Role::Primary => {
+                    return Err(GrpcStatus::reopen(refusal));
+                }
                 Err(refusal) => {
                     let reason = reason(&refusal).ok_or(refusal)?;
                     self.stream.refuse(reason).await;

@@ -6,6 +6,7 @@
 //! adopt    the same, in place, for what etcdutl has restored    a start
 //! status   file ─► bolt ─► buckets ─► counts and a hash        `keystead snapshot status`
 //! cut      file ─► bolt ─► buckets ─► where its history ends   backups and standbys
+//! compare  file ─► bolt ─► buckets ─► what a store lacks        a standby, through `difference`
 //! ```
 //! `bolt` knows pages, `buckets` etcd's records, `source` what may be wrong with a file. Everything here blocks.
 
@@ -13,6 +14,7 @@ mod adopt;
 mod bolt;
 mod buckets;
 mod cut;
+mod difference;
 mod etcd_log;
 mod progress;
 mod replaced;
@@ -23,6 +25,7 @@ mod status;
 
 pub(crate) use adopt::adopt;
 pub use cut::{FileCut, cut};
+pub(crate) use difference::{Difference, DifferenceError};
 pub use progress::Progress;
 pub use restore::{Restore, RestoreError, Restored, restore};
 pub(crate) use save::{Snapshot, build};

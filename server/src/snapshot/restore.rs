@@ -199,7 +199,9 @@ fn send_rows(
     let mut batch = Batch::default();
     let closed = |_| io::Error::from(io::ErrorKind::BrokenPipe);
     buckets.rows(|row| {
-        batch.add(&row, replaced.by(&row)?);
+        // The row of a forced promotion has no key but a payload. It replaces nothing, as in the cluster that wrote it.
+        let is_bump = row.key.is_empty() && !row.payload.is_empty();
+        batch.add(&row, replaced.by(&row)?.filter(|_| !is_bump));
         if batch.payloads.len() >= BATCH_BYTES {
             batches.send(batch.take()).map_err(closed)?;
         }

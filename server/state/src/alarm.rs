@@ -1,6 +1,7 @@
 //! Raised alarms, and which requests they block.
 //!
-//! One member raises an alarm. It applies to the whole cluster until it is disarmed.
+//! One member raises an alarm. It applies to the whole cluster until it is disarmed. A standby also keeps the alarms
+//! of its source, in the table SOURCE_ALARM of the same form, because they decide about the source's records.
 //!
 //! ```text
 //! table ALARM   key:   member id, 8 bytes | kind of alarm, 4 bytes; both big endian
@@ -20,8 +21,10 @@ use crate::{OpenError, Refusal};
 const VALUE: [u8; 1] = [1];
 
 /// The raised alarms, by member and kind.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Alarms(BTreeSet<(u64, i32)>);
+pub(crate) struct Alarms {
+    table: Table,
+    raised: BTreeSet<(u64, i32)>,
+}
 
 /// An alarm that was raised or disarmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,19 +48,31 @@ pub(crate) enum Effect {
 }
 
 impl Alarms {
-    pub(crate) fn load(store: &Store) -> Result<Self, OpenError> {
+    pub(crate) fn load(store: &Store, table: Table) -> Result<Self, OpenError> {
         let mut raised = BTreeSet::new();
-        for (key, value) in store.table(ALARM)? {
+        for (key, value) in store.table(table)? {
             let alarm = decode_key(&key).filter(|_| *value == VALUE);
-            raised.insert(alarm.ok_or_else(|| MalformedEntry::new(ALARM, &key))?);
+            raised.insert(alarm.ok_or_else(|| MalformedEntry::new(table, &key))?);
         }
-        Ok(Self(raised))
+        Ok(Self { table, raised })
+    }
+
+    /// Replaces all alarms.
+    pub(crate) fn replace(&mut self, writer: &mut Writer, alarms: &[AlarmMember]) {
+        for subject in std::mem::take(&mut self.raised) {
+            writer.set(self.table, &encode_key(subject), None);
+        }
+        for alarm in alarms {
+            let subject = (alarm.member_id, alarm.alarm);
+            writer.set(self.table, &encode_key(subject), Some(&VALUE));
+            self.raised.insert(subject);
+        }
     }
 
     /// The alarms of one kind, or all of them for `None`, by member.
     pub(crate) fn list(&self, kind: i32) -> Vec<AlarmMember> {
         let matches = |&&(_, alarm): &&(u64, i32)| kind == AlarmType::None as i32 || kind == alarm;
-        self.0
+        self.raised
             .iter()
             .filter(matches)
             .map(|&(member_id, alarm)| AlarmMember { member_id, alarm })
@@ -66,10 +81,10 @@ impl Alarms {
 
     /// Refuses a request that a raised alarm blocks. CORRUPT takes precedence over NOSPACE.
     pub(crate) fn admit(&self, effect: Effect) -> Result<(), Refusal> {
-        if self.0.is_empty() {
+        if self.raised.is_empty() {
             return Ok(());
         }
-        let raised = |kind: AlarmType| self.0.iter().any(|&(_, alarm)| alarm == kind as i32);
+        let raised = |kind: AlarmType| self.raised.iter().any(|&(_, alarm)| alarm == kind as i32);
         if raised(AlarmType::Corrupt) {
             return Err(Refusal::Corrupt);
         }
@@ -93,8 +108,9 @@ pub(crate) fn alarm(
         member_id: request.member_id,
         alarm: request.alarm,
     };
+    let table = alarms.table;
     let mut changed = |raised, value| {
-        writer.set(ALARM, &encode_key(subject), value);
+        writer.set(table, &encode_key(subject), value);
         changes.push(AlarmChange {
             member_id: request.member_id,
             alarm: request.alarm,
@@ -104,12 +120,12 @@ pub(crate) fn alarm(
     let listed = match AlarmAction::try_from(request.action) {
         Ok(AlarmAction::Get) => alarms.list(request.alarm),
         Ok(AlarmAction::Activate) if request.alarm != AlarmType::None as i32 => {
-            if alarms.0.insert(subject) {
+            if alarms.raised.insert(subject) {
                 changed(true, Some(&VALUE[..]));
             }
             vec![member]
         }
-        Ok(AlarmAction::Deactivate) if alarms.0.remove(&subject) => {
+        Ok(AlarmAction::Deactivate) if alarms.raised.remove(&subject) => {
             changed(false, None);
             vec![member]
         }

@@ -12,21 +12,34 @@ use keystead_proto::etcdserverpb::{
     AlarmResponse, AuthenticateResponse, CompactionResponse, DeleteRangeResponse,
     LeaseGrantResponse, LeaseRevokeResponse, PutResponse, TxnResponse,
 };
+use keystead_proto::internal::Role;
 
-use crate::alarm::{AlarmChange, Effect};
+use crate::alarm::{AlarmChange, Alarms, Effect};
+use crate::copy::Copied;
 use crate::cost_estimate::CostEstimate;
 use crate::error::{ApplyError, Fatal, OpenError};
 use crate::reader::{Reader, Shared};
-use crate::request::{Command, Request};
+use crate::request::{Command, Follow, Request};
+use crate::table::SOURCE_ALARM;
 use crate::{
-    AuthChange, Format, LeaseChange, Limits, Refusal, Requests, alarm, auth, compaction,
-    delete_range, lease, put, quota, txn,
+    AuthChange, Format, LeaseChange, Limits, Refusal, Requests, RoleState, alarm, auth, compaction,
+    delete_range, lease, put, quota, role, txn,
 };
 
 /// The replicated state, for its only writer.
 pub struct State {
     writer: Writer,
     shared: Arc<Shared>,
+    /// The role with the current entry. Readers get it when the entry is sealed.
+    role_state: RoleState,
+    source_alarms: Alarms,
+}
+
+/// Whose log a record comes from, which decides whose alarms apply to it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Log {
+    Own,
+    Source,
 }
 
 /// What a log entry has changed.
@@ -44,6 +57,8 @@ pub struct Applied {
     pub auth_changes: Vec<AuthChange>,
     /// The newest revision that the entry compacted, if any.
     pub compacted: Option<i64>,
+    /// Whether the entry changed the cluster's role, or the cluster id for clients.
+    pub role_changed: bool,
 }
 
 /// The outcome of one record.
@@ -82,6 +97,8 @@ struct Changes {
     alarms: Vec<AlarmChange>,
     auth: Vec<AuthChange>,
     compacted: Option<i64>,
+    /// The entry has a demotion. It takes effect when the entry ends, so that a standby can apply whole entries.
+    demotes: bool,
 }
 
 impl State {
@@ -91,8 +108,13 @@ impl State {
     /// [`OpenError`]; nothing was changed.
     pub fn open(store: Store, writer: Writer, limits: Limits) -> Result<(Self, Reader), OpenError> {
         let shared = Arc::new(Shared::load(&store)?);
-        let reader = Reader::new(store, shared.clone(), limits);
-        Ok((Self { writer, shared }, reader))
+        let state = Self {
+            writer,
+            role_state: shared.role_state(),
+            source_alarms: Alarms::load(&store, SOURCE_ALARM)?,
+            shared: shared.clone(),
+        };
+        Ok((state, Reader::new(store, shared, limits)))
     }
 
     /// Loads the state again, after another store was installed in place of the old one. Existing readers see the new
@@ -102,6 +124,8 @@ impl State {
     /// [`OpenError`]: the member must stop.
     pub fn reload(&mut self, store: &Store) -> Result<(), OpenError> {
         self.shared.replace(Shared::load(store)?);
+        self.role_state = self.shared.role_state();
+        self.source_alarms = Alarms::load(store, SOURCE_ALARM)?;
         self.writer.reload();
         Ok(())
     }
@@ -131,20 +155,37 @@ impl State {
         requests: Requests,
     ) -> Result<Applied, Fatal> {
         let mut changes = Changes::default();
+        let role_before = self.role_state;
         if requests.format > Format::FIRST {
             let mut members = self.shared.members.write();
             members.use_format(&mut self.writer, requests.format);
         }
         let mut outcomes = Vec::with_capacity(requests.commands.len());
         for command in requests.commands {
-            outcomes.push(self.outcome(command, position, &mut changes)?);
+            outcomes.push(self.outcome(command, Log::Own, position, &mut changes)?);
+        }
+        if changes.demotes && self.role_state.role == Role::Primary {
+            self.role_state.role = Role::Demoted;
+            self.role_state.cursor = None;
+            self.role_state.demoted_at = Some(position);
+        }
+        let role_state = (self.role_state != role_before).then_some(self.role_state);
+        if let Some(role_state) = &role_state {
+            role_state.store(&mut self.writer);
         }
         let sealed = self.writer.seal(position, applied);
+        if let Some(role_state) = role_state {
+            self.shared.publish_role(role_state);
+        }
+        let role_changed = role_state.is_some_and(|after| {
+            (after.role, after.cluster_id) != (role_before.role, role_before.cluster_id)
+        });
         let Changes {
             leases: lease_changes,
             alarms: alarm_changes,
             auth: auth_changes,
             compacted,
+            ..
         } = changes;
         Ok(Applied {
             outcomes,
@@ -153,16 +194,18 @@ impl State {
             alarm_changes,
             auth_changes,
             compacted,
+            role_changed,
         })
     }
 
     fn outcome(
         &mut self,
         command: Command,
+        log: Log,
         position: u64,
         changes: &mut Changes,
     ) -> Result<Outcome, Fatal> {
-        match self.reply(command, position, changes) {
+        match self.reply(command, log, position, changes) {
             Ok(reply) => Ok(Ok(reply)),
             Err(ApplyError::Refused(refusal)) => Ok(Err(refusal)),
             Err(ApplyError::Fatal(fatal)) => Err(fatal),
@@ -173,15 +216,28 @@ impl State {
     fn reply(
         &mut self,
         command: Command,
+        log: Log,
         position: u64,
         changes: &mut Changes,
     ) -> Result<Reply, ApplyError> {
-        let Self { writer, shared } = self;
+        let Self {
+            writer,
+            shared,
+            role_state,
+            source_alarms,
+        } = self;
+        if role_state.role != Role::Primary && log == Log::Own && command.request.changes_data() {
+            return Err(Refusal::NotPrimary(role_state.role).into());
+        }
+        let admit = |effect| match log {
+            Log::Own => shared.alarms.read().admit(effect),
+            Log::Source => source_alarms.admit(effect),
+        };
         let lessor = &shared.lessor;
         let caller = command.requester.client();
         Ok(match command.request {
             Request::Put(request) => {
-                shared.alarms.read().admit(Effect::Grows)?;
+                admit(Effect::Grows)?;
                 shared.authorize(caller, |authorizer| authorizer.put(&request))?;
                 Reply::Put(put::put(&mut writer.begin(), lessor, &request)?)
             }
@@ -191,12 +247,12 @@ impl State {
                 } else {
                     Effect::Changes
                 };
-                shared.alarms.read().admit(effect)?;
+                admit(effect)?;
                 shared.authorize(caller, |authorizer| authorizer.txn(&request))?;
                 Reply::Txn(txn::txn(&mut writer.begin(), lessor, &request)?)
             }
             Request::DeleteRange(request) => {
-                shared.alarms.read().admit(Effect::Changes)?;
+                admit(Effect::Changes)?;
                 shared.authorize(caller, |authorizer| authorizer.delete_range(&request))?;
                 Reply::DeleteRange(delete_range::delete_range(
                     &mut writer.begin(),
@@ -205,13 +261,13 @@ impl State {
                 )?)
             }
             Request::Compaction(request) => {
-                shared.alarms.read().admit(Effect::Changes)?;
+                admit(Effect::Changes)?;
                 let response = compaction::compact(writer, &request)?;
                 changes.compacted = Some(request.revision);
                 Reply::Compaction(response)
             }
             Request::LeaseGrant(request) => {
-                shared.alarms.read().admit(Effect::Grows)?;
+                admit(Effect::Grows)?;
                 let response = lease::grant(writer, lessor, &request)?;
                 changes.leases.push(LeaseChange::Granted {
                     id: response.id,
@@ -220,7 +276,7 @@ impl State {
                 Reply::LeaseGrant(response)
             }
             Request::LeaseRevoke(request) => {
-                shared.alarms.read().admit(Effect::Changes)?;
+                admit(Effect::Changes)?;
                 shared.authorize(caller, |authorizer| authorizer.lease_write(request.id))?;
                 let response = lease::revoke(writer, lessor, &request)?;
                 changes.leases.push(LeaseChange::Revoked { id: request.id });
@@ -233,6 +289,12 @@ impl State {
                     revision: writer.begin().commit(),
                 }
             }
+            Request::Alarm(request) if log == Log::Source => Reply::Alarm(alarm::alarm(
+                writer,
+                source_alarms,
+                &request,
+                &mut Vec::new(),
+            )),
             Request::Alarm(request) => {
                 let mut alarms = shared.alarms.write();
                 Reply::Alarm(alarm::alarm(
@@ -273,6 +335,115 @@ impl State {
                 shared.authorize(caller, |authorizer| authorizer.admin())?;
                 auth::manage(writer, &shared.auth, request, &mut changes.auth)?
             }
+            // Services make these records only after their own checks, and never in a client's name.
+            Request::Follow(_) | Request::Copy(_) | Request::Promote { .. } | Request::Demote
+                if caller.is_some() && log == Log::Own =>
+            {
+                return Err(Refusal::PermissionDenied.into());
+            }
+            Request::Follow(follow) => self.follow(*follow, position, changes)?,
+            Request::Copy(copied) => self.copy(*copied, changes)?,
+            Request::Promote { bump_revision } => self.promote(bump_revision, position, changes)?,
+            Request::Demote => self.demote(changes)?,
         })
+    }
+
+    /// Applies changes of the source. Its records have the outcomes that they had there, because they meet the same
+    /// keys, leases, alarms and permissions.
+    fn follow(
+        &mut self,
+        follow: Follow,
+        position: u64,
+        changes: &mut Changes,
+    ) -> Result<Reply, ApplyError> {
+        let mut revision = self.writer.revision();
+        if self.role_state.role == Role::Primary
+            && !self.shared.is_empty(revision, &self.role_state)
+        {
+            return Err(Refusal::HasOwnData.into());
+        }
+        if follow.after != self.role_state.cursor {
+            return Err(Refusal::OutOfOrder.into());
+        }
+        for command in &follow.commands {
+            if let Request::Copy(copied) = &command.request {
+                revision = copied.revision_after(revision)?;
+            }
+        }
+        if follow.loading {
+            // Readers must not take a store whose users or leases have changed for a primary's.
+            self.role_state.role = Role::Loading;
+            self.shared.publish_role(self.role_state);
+        }
+        for command in follow.commands {
+            let _as_at_the_source = self.outcome(command, Log::Source, position, changes)?;
+        }
+        self.role_state = RoleState {
+            role: if follow.loading {
+                Role::Loading
+            } else {
+                Role::Standby
+            },
+            cursor: follow.end,
+            demoted_at: None,
+            ..self.role_state
+        };
+        if follow.cluster_id != 0 {
+            self.role_state.cluster_id = follow.cluster_id;
+        }
+        Ok(self.done())
+    }
+
+    fn copy(&mut self, mut copied: Copied, changes: &mut Changes) -> Result<Reply, Refusal> {
+        copied.revision_after(self.writer.revision())?;
+        copied.write(&mut self.writer, &self.shared.lessor, &mut changes.leases);
+        if let Some((auth, alarms)) = copied.tables.take() {
+            auth.apply(&mut self.writer, &self.shared.auth, &mut changes.auth);
+            self.source_alarms.replace(&mut self.writer, &alarms);
+        }
+        changes.compacted = copied.compact(&mut self.writer).or(changes.compacted);
+        Ok(self.done())
+    }
+
+    /// Promoting a primary changes nothing, so a repeated record bumps only once.
+    fn promote(
+        &mut self,
+        bump: u64,
+        position: u64,
+        changes: &mut Changes,
+    ) -> Result<Reply, Refusal> {
+        match self.role_state.role {
+            Role::Primary => return Ok(self.done()),
+            Role::Loading => return Err(Refusal::StillLoading),
+            Role::Standby | Role::Demoted => {}
+        }
+        let source_revision = self.writer.revision();
+        if bump > 0 {
+            changes.compacted = Some(role::bump(&mut self.writer, bump)?);
+        }
+        lease::clear_checkpoints(&mut self.writer, &self.shared.lessor, &mut changes.leases);
+        self.source_alarms.replace(&mut self.writer, &[]);
+        self.role_state = RoleState {
+            role: Role::Primary,
+            promoted_at: position,
+            source_revision,
+            demoted_at: None,
+            ..self.role_state
+        };
+        Ok(self.done())
+    }
+
+    fn demote(&self, changes: &mut Changes) -> Result<Reply, Refusal> {
+        match self.role_state.role {
+            Role::Primary => changes.demotes = true,
+            Role::Demoted => {}
+            Role::Standby | Role::Loading => return Err(Refusal::NotDemotable),
+        }
+        Ok(self.done())
+    }
+
+    fn done(&self) -> Reply {
+        let revision = self.writer.revision();
+        Reply::Done { revision }
     }
 }

@@ -37,7 +37,14 @@ impl CostEstimate<'_> {
             Request::LeaseRevoke(revoke) => self.lessor.key_count(revoke.id),
             Request::LeaseCheckpoint(request) => request.checkpoints.len() as u64,
             Request::Txn(txn) => self.txn(txn),
+            Request::Follow(follow) => {
+                let keys = follow.commands.iter().map(|it| self.request(&it.request));
+                sum(keys).saturating_add(follow.commands.len() as u64)
+            }
+            Request::Copy(copied) => copied.cost(self.lessor),
+            Request::Promote { .. } => self.lessor.count(),
             Request::Compaction(_)
+            | Request::Demote
             | Request::LeaseGrant(_)
             | Request::Alarm(_)
             | Request::Membership(_)

@@ -24,6 +24,14 @@ pub enum Fatal {
     /// The cluster version is not valid UTF-8.
     #[error("a cluster version is not text")]
     VersionNotText,
+    /// The payload of a record decodes, but describes something that no store can contain.
+    #[error("a record of kind {kind} is not valid: {problem}")]
+    Invalid {
+        /// The kind's name.
+        kind: &'static str,
+        /// What is wrong with the payload.
+        problem: &'static str,
+    },
     /// This member cannot read its store.
     #[error("the store can't be read: {0}")]
     Read(#[from] ReadError),

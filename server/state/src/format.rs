@@ -4,7 +4,8 @@
 //! it, and consensus accepts such an entry only when every member understands it.
 //!
 //! To add a kind of record or a field of a request, raise [`Format::NEWEST`] and return it from [`Format::needed_by`] for the
-//! records that have the addition. A new stored form may be written once [`Reader::format`](crate::Reader::format) allows it.
+//! records that have the addition, and for a `Follow` that contains one.
+//! A new stored form may be written once [`Reader::format`](crate::Reader::format) allows it.
 
 use std::fmt;
 
@@ -19,8 +20,10 @@ impl Format {
     pub const FIRST: Self = Self(1);
     /// Adds the record `Downgrade`.
     const DOWNGRADES: Self = Self(2);
+    /// Adds the records `Follow`, `Copy` and `RoleChange`, and the tables of a standby.
+    pub const REPLICATION: Self = Self(3);
     /// The newest format that this release understands.
-    pub const NEWEST: Self = Self::DOWNGRADES;
+    pub const NEWEST: Self = Self::REPLICATION;
 
     /// The format with this number. An absent number, which reads as 0, stands for the first format.
     pub fn numbered(number: u32) -> Self {
@@ -36,6 +39,7 @@ impl Format {
     pub fn needed_by(record: &Record) -> Self {
         match record.kind() {
             RecordKind::Downgrade => Self::DOWNGRADES,
+            RecordKind::Follow | RecordKind::Copy | RecordKind::RoleChange => Self::REPLICATION,
             _ => Self::FIRST,
         }
     }

@@ -18,8 +18,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use keystead_mvcc::{Meta, Read, Store, Table, Writer};
 use keystead_proto::etcdserverpb::{
-    LeaseCheckpointRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
-    LeaseRevokeResponse,
+    LeaseCheckpoint, LeaseCheckpointRequest, LeaseGrantRequest, LeaseGrantResponse,
+    LeaseRevokeRequest, LeaseRevokeResponse,
 };
 use parking_lot::RwLock;
 
@@ -148,6 +148,11 @@ impl Lessor {
         leases.get(&id).map_or(0, |lease| lease.keys.len() as u64)
     }
 
+    /// The number of leases.
+    pub(crate) fn count(&self) -> u64 {
+        self.0.read().len() as u64
+    }
+
     /// All leases, by id.
     pub(crate) fn all(&self) -> Vec<(i64, LeaseInfo)> {
         self.0
@@ -176,14 +181,14 @@ impl Lessor {
         self.move_key(key, deleted.lease, 0);
     }
 
+    /// Adds a lease. If it exists, it keeps its keys.
     fn insert(&self, id: i64, info: LeaseInfo) {
-        self.0.write().insert(
-            id,
-            Lease {
-                info,
-                keys: BTreeSet::new(),
-            },
-        );
+        let keys = BTreeSet::new();
+        self.0
+            .write()
+            .entry(id)
+            .or_insert(Lease { info, keys })
+            .info = info;
     }
 
     /// Sets the remaining time of a lease. Returns the updated lease.
@@ -270,6 +275,61 @@ pub(crate) fn checkpoint(
             writer.set(LEASE, &id.to_be_bytes(), Some(&encode(info)));
             changes.push(LeaseChange::Checkpointed { id, remaining_secs });
         }
+    }
+}
+
+/// Removes all checkpoints, so that every lease has its whole time to live.
+pub(crate) fn clear_checkpoints(
+    writer: &mut Writer,
+    lessor: &Lessor,
+    changes: &mut Vec<LeaseChange>,
+) {
+    let leases = lessor.all().into_iter();
+    let checkpoints = leases
+        .filter(|(_, info)| info.remaining_secs.is_some())
+        .map(|(id, _)| LeaseCheckpoint {
+            id,
+            remaining_ttl: 0,
+        })
+        .collect();
+    checkpoint(
+        writer,
+        lessor,
+        &LeaseCheckpointRequest { checkpoints },
+        changes,
+    );
+}
+
+/// Adds a lease of a source, or changes its time to live.
+pub(crate) fn adopt(
+    writer: &mut Writer,
+    lessor: &Lessor,
+    (id, ttl_secs): (i64, i64),
+    changes: &mut Vec<LeaseChange>,
+) {
+    if lessor
+        .get(id)
+        .is_some_and(|known| known.ttl_secs == ttl_secs)
+    {
+        return;
+    }
+    let info = LeaseInfo::granted(ttl_secs);
+    lessor.insert(id, info);
+    writer.set(LEASE, &id.to_be_bytes(), Some(&encode(info)));
+    changes.push(LeaseChange::Granted { id, ttl_secs });
+}
+
+/// Removes a lease that has ended at a source, unless it still has keys.
+pub(crate) fn remove_unused(
+    writer: &mut Writer,
+    lessor: &Lessor,
+    id: i64,
+    changes: &mut Vec<LeaseChange>,
+) {
+    if lessor.get(id).is_some() && lessor.key_count(id) == 0 {
+        lessor.remove(id);
+        writer.set(LEASE, &id.to_be_bytes(), None);
+        changes.push(LeaseChange::Revoked { id });
     }
 }
 

@@ -4,17 +4,20 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
 
 use bytes::Bytes;
-use keystead_mvcc::Store;
+use keystead_mvcc::{Read, Store};
 use keystead_proto::etcdserverpb::{AlarmMember, AlarmType, Member, TxnRequest};
+use keystead_proto::internal::Role;
 use parking_lot::RwLock;
 
 use crate::alarm::{Alarms, Effect};
-use crate::auth::{Authorizer, CurrentAuth};
+use crate::auth::{Authorizer, CurrentAuth, FIRST_REVISION};
 use crate::lease::Lessor;
 use crate::member::Members;
-use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal};
+use crate::table::ALARM;
+use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, RoleState};
 
 /// Reads the replicated state. Cheap to clone.
 #[derive(Clone)]
@@ -30,13 +33,19 @@ pub(crate) struct Shared {
     pub alarms: RwLock<Alarms>,
     pub members: RwLock<Members>,
     pub auth: CurrentAuth,
+    role_state: RwLock<RoleState>,
+    /// A copy of the role in `role_state`, because every call reads it.
+    role: AtomicI32,
 }
 
 impl Shared {
     pub(crate) fn load(store: &Store) -> Result<Self, OpenError> {
+        let role_state = RoleState::load(store)?;
         Ok(Self {
+            role_state: RwLock::new(role_state),
+            role: AtomicI32::new(role_state.role.into()),
             lessor: Lessor::load(store)?,
-            alarms: RwLock::new(Alarms::load(store)?),
+            alarms: RwLock::new(Alarms::load(store, ALARM)?),
             members: RwLock::new(Members::load(store)?),
             auth: CurrentAuth::load(store)?,
         })
@@ -48,6 +57,24 @@ impl Shared {
         *self.alarms.write() = other.alarms.into_inner();
         *self.members.write() = other.members.into_inner();
         self.auth.replace(other.auth);
+        self.publish_role(other.role_state.into_inner());
+    }
+
+    pub(crate) fn role_state(&self) -> RoleState {
+        *self.role_state.read()
+    }
+
+    pub(crate) fn publish_role(&self, state: RoleState) {
+        *self.role_state.write() = state;
+        self.role.store(state.role.into(), Ordering::Release);
+    }
+
+    /// Whether a store at `revision` has no keys, leases, users or roles, and has always been a primary's.
+    pub(crate) fn is_empty(&self, revision: i64, role_state: &RoleState) -> bool {
+        revision == 1
+            && *role_state == RoleState::default()
+            && self.lessor.count() == 0
+            && self.auth.load_auth().revision() == FIRST_REVISION
     }
 
     /// Runs `check` on the permissions of `caller`. Always passes while authentication is disabled, and for a member's
@@ -130,6 +157,23 @@ impl Reader {
     /// The format that the cluster uses.
     pub fn format(&self) -> crate::Format {
         self.shared.members.read().format()
+    }
+
+    /// The cluster's role. Costs one atomic load.
+    pub fn role(&self) -> Role {
+        let role = Role::try_from(self.shared.role.load(Ordering::Acquire));
+        role.expect("only roles are stored")
+    }
+
+    /// The role, and how the cluster came to have it. It changes after the revisions of the same entry are readable.
+    pub fn role_state(&self) -> RoleState {
+        self.shared.role_state()
+    }
+
+    /// Whether the cluster is a primary without any data. It may still become a standby.
+    pub fn is_empty(&self) -> bool {
+        self.shared
+            .is_empty(self.store.current(), &self.role_state())
     }
 
     /// The target version of the downgrade in progress.

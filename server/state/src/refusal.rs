@@ -4,6 +4,7 @@
 //! request has changed nothing and will not be applied later.
 
 use keystead_mvcc::{ReadError, Revision};
+use keystead_proto::internal::Role;
 
 /// The reason for a refusal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -139,6 +140,26 @@ pub enum Refusal {
     /// The user lacks the permission.
     #[error("permission denied")]
     PermissionDenied,
+
+    // Errors of standbys.
+    /// Only a primary serves the request, and the cluster has this role. Try the other cluster.
+    #[error("the cluster is not a primary; its role is {}", .0.as_str_name())]
+    NotPrimary(Role),
+    /// A primary with data of its own never follows a source.
+    #[error("the cluster is a primary with data of its own, so it follows no source")]
+    HasOwnData,
+    /// Changes of a source do not continue where the store ends.
+    #[error("the source's changes do not continue where this store ends")]
+    OutOfOrder,
+    /// The store is incomplete, so the cluster cannot be promoted.
+    #[error("the standby is still loading a snapshot of its source, so its data are incomplete")]
+    StillLoading,
+    /// Only a primary can be demoted.
+    #[error("the cluster is a standby, and only a primary can be demoted")]
+    NotDemotable,
+    /// The revision would be too large after the bump.
+    #[error("the revision bump is too large")]
+    BumpTooLarge,
 
     // Errors of the cluster or of this member.
     /// The alarm NOSPACE is raised. Compact, defragment, then disarm it.

@@ -6,11 +6,14 @@ use keystead_proto::etcdserverpb::{
     AlarmRequest, CompactionRequest, DeleteRangeRequest, LeaseCheckpointRequest, LeaseGrantRequest,
     LeaseRevokeRequest, Member, PutRequest, TxnRequest,
 };
-use keystead_proto::internal::{Authenticate, Downgrade, Record, RecordKind};
+use keystead_proto::internal::{
+    self, Authenticate, Cursor, Downgrade, Record, RecordKind, Role, RoleChange,
+};
 use prost::Message;
 
 use crate::Caller;
 use crate::auth::AuthRequest;
+use crate::copy::Copied;
 use crate::error::Fatal;
 use crate::format::Format;
 use crate::member;
@@ -54,6 +57,46 @@ pub(crate) enum Request {
     Downgrade(Downgrade),
     LogIn(Authenticate),
     Auth(AuthRequest),
+    Follow(Box<Follow>),
+    Copy(Box<Copied>),
+    Promote { bump_revision: u64 },
+    Demote,
+}
+
+/// A decoded `Follow`.
+pub(crate) struct Follow {
+    pub(crate) after: Option<Cursor>,
+    pub(crate) end: Option<Cursor>,
+    /// Without the records that concern only the source's members.
+    pub(crate) commands: Vec<Command>,
+    pub(crate) cluster_id: u64,
+    pub(crate) loading: bool,
+}
+
+impl Request {
+    /// Whether the request changes what a standby gets from its source: keys, leases, users or roles.
+    pub(crate) fn changes_data(&self) -> bool {
+        match self {
+            Self::Put(_)
+            | Self::DeleteRange(_)
+            | Self::Txn(_)
+            | Self::Compaction(_)
+            | Self::LeaseGrant(_)
+            | Self::LeaseRevoke(_)
+            | Self::LeaseCheckpoint(_)
+            | Self::Auth(_)
+            | Self::Copy(_) => true,
+            Self::Alarm(_)
+            | Self::Membership(_)
+            | Self::MemberAttributes(_)
+            | Self::ClusterVersion(_)
+            | Self::Downgrade(_)
+            | Self::LogIn(_)
+            | Self::Follow(_)
+            | Self::Promote { .. }
+            | Self::Demote => false,
+        }
+    }
 }
 
 impl Requester {
@@ -174,11 +217,51 @@ pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Req
         RecordKind::RoleRevokePermission => {
             Request::Auth(AuthRequest::RoleRevokePermission(decode(record, inspect)?))
         }
-        RecordKind::Unspecified
-        | RecordKind::Follow
-        | RecordKind::Copy
-        | RecordKind::RoleChange => return Err(Fatal::UnknownKind(record.kind)),
+        RecordKind::Follow => Request::Follow(Box::new(follow(decode(record, inspect)?)?)),
+        RecordKind::Copy => {
+            let copied = Copied::read(decode(record, inspect)?);
+            Request::Copy(Box::new(
+                copied.map_err(|problem| invalid(record, problem))?,
+            ))
+        }
+        RecordKind::RoleChange => {
+            let RoleChange {
+                role,
+                bump_revision,
+            } = decode(record, inspect)?;
+            match Role::try_from(role) {
+                Ok(Role::Primary) => Request::Promote { bump_revision },
+                Ok(Role::Demoted) => Request::Demote,
+                _ => return Err(invalid(record, "it neither promotes nor demotes")),
+            }
+        }
+        RecordKind::Unspecified => return Err(Fatal::UnknownKind(record.kind)),
     })
+}
+
+fn follow(message: internal::Follow) -> Result<Follow, Fatal> {
+    let mut commands = Vec::with_capacity(message.records.len());
+    for record in &message.records {
+        if record.kind() == RecordKind::Follow {
+            return Err(invalid(record, "it is inside another one"));
+        }
+        let command = command(record)?;
+        if command.request.changes_data() || matches!(command.request, Request::Alarm(_)) {
+            commands.push(command);
+        }
+    }
+    Ok(Follow {
+        after: message.after,
+        end: message.end,
+        commands,
+        cluster_id: message.cluster_id,
+        loading: message.loading,
+    })
+}
+
+fn invalid(record: &Record, problem: &'static str) -> Fatal {
+    let kind = record.kind().as_str_name();
+    Fatal::Invalid { kind, problem }
 }
 
 fn decode<M: Message + Default>(record: &Record, inspect: &mut impl Inspect) -> Result<M, Fatal> {

@@ -22,6 +22,10 @@ pub(crate) const ROLE: Table = Table(6);
 pub(crate) const AUTH: Table = Table(7);
 /// The cluster version: see [`crate::member`].
 pub(crate) const CLUSTER: Table = Table(10);
+/// Whether the cluster is a primary or a standby: see [`crate::role`].
+pub(crate) const CLUSTER_ROLE: Table = Table(11);
+/// The alarms of a standby's source: see [`crate::alarm`].
+pub(crate) const SOURCE_ALARM: Table = Table(12);
 
 /// An entry of a small table cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,7 +5,7 @@ use keystead_proto::internal::{Record, RecordKind};
 /// How long a record keeps its turn as more and more data waits for a flush.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
-    /// Puts and transactions, which cause the backlog. They wait first.
+    /// Puts, transactions and a source's changes, which cause the backlog. They wait first.
     Bulk,
     /// Deletions, compactions, leases and all other requests of clients.
     Normal,
@@ -16,7 +16,7 @@ pub enum Urgency {
 impl Urgency {
     pub(crate) fn of(record: &Record) -> Self {
         match record.kind() {
-            RecordKind::Put | RecordKind::Txn => Self::Bulk,
+            RecordKind::Put | RecordKind::Txn | RecordKind::Follow => Self::Bulk,
             RecordKind::Alarm => Self::Essential,
             _ if record.own => Self::Essential,
             _ => Self::Normal,

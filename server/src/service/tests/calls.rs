@@ -27,7 +27,7 @@ pub(super) fn with_member(test: impl AsyncFnOnce(Client)) {
         .build()
         .expect("a runtime");
     let ran = runtime.block_on(async {
-        let test = async { test(Client(running.client().await, running.address())).await };
+        let test = async { test(Client::of(&running).await).await };
         tokio::time::timeout(TIMEOUT, test).await
     });
     drop(running);
@@ -39,6 +39,10 @@ pub(super) fn with_member(test: impl AsyncFnOnce(Client)) {
 pub(super) struct Client(testing::Client, SocketAddr);
 
 impl Client {
+    pub(super) async fn of(running: &Running) -> Client {
+        Client(running.client().await, running.address())
+    }
+
     /// Opens a second connection, which the member assigns to its other shard.
     pub(super) async fn another(&self) -> Client {
         Client(testing::Client::connect(self.1).await, self.1)

@@ -11,7 +11,7 @@ use super::calls::{Call, Client, Ended, with_member};
 
 const LOCK: &str = "/v3lockpb.Lock/Lock";
 
-async fn lock(client: &Client, lease: i64) -> Result<LockResponse, Ended> {
+pub(super) async fn lock(client: &Client, lease: i64) -> Result<LockResponse, Ended> {
     client
         .unary(
             LOCK,
@@ -23,7 +23,7 @@ async fn lock(client: &Client, lease: i64) -> Result<LockResponse, Ended> {
         .await
 }
 
-async fn waiting(client: &Client, lease: i64) -> Call {
+pub(super) async fn waiting(client: &Client, lease: i64) -> Call {
     let mut call = client.open(LOCK).await;
     call.send_message(&LockRequest {
         name: "door".into(),

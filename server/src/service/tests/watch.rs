@@ -29,7 +29,7 @@ fn progress() -> WatchRequest {
     request(RequestUnion::ProgressRequest(WatchProgressRequest {}))
 }
 
-async fn watching(client: &Client, key: &'static str, start_revision: i64) -> Call {
+pub(super) async fn watching(client: &Client, key: &'static str, start_revision: i64) -> Call {
     let mut call = client.open(WATCH).await;
     call.send_message(&create(key, start_revision));
     let created: WatchResponse = call.expect_message().await;

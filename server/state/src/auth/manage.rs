@@ -34,6 +34,8 @@ pub enum AuthChange {
         /// The user's name.
         user: String,
     },
+    /// A standby has taken other users or roles from a snapshot of its source, so any permission may have changed.
+    Replaced,
 }
 
 /// Applies one request. The caller must have checked the permissions.

@@ -11,6 +11,7 @@
 //! ```
 
 mod authorizer;
+mod copy;
 mod current;
 mod grants;
 mod manage;
@@ -22,6 +23,7 @@ mod tables;
 mod users;
 
 pub(crate) use authorizer::Authorizer;
+pub(crate) use copy::CopiedAuth;
 pub(crate) use current::CurrentAuth;
 pub use manage::AuthChange;
 pub(crate) use manage::{log_in, manage};

@@ -77,8 +77,12 @@ impl Auth {
 
     /// Increases the revision of users and roles, which makes earlier permission checks invalid.
     pub(super) fn count_change(&mut self, writer: &mut Writer) {
-        self.revision += 1;
-        writer.set(AUTH, REVISION_KEY, Some(&self.revision.to_be_bytes()));
+        self.set_revision(writer, self.revision + 1);
+    }
+
+    pub(super) fn set_revision(&mut self, writer: &mut Writer, revision: u64) {
+        writer.set(AUTH, REVISION_KEY, Some(&revision.to_be_bytes()));
+        self.revision = revision;
     }
 
     /// Adds a user, or replaces the one with the same name.
@@ -150,7 +154,7 @@ pub(crate) fn decode_auth_entry(key: &[u8], value: &[u8]) -> Result<AuthEntry, M
 }
 
 /// A name from a request. Requests contain only valid UTF-8.
-fn text(name: &Bytes) -> Arc<str> {
+pub(super) fn text(name: &Bytes) -> Arc<str> {
     String::from_utf8_lossy(name).into()
 }
 

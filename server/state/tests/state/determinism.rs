@@ -30,7 +30,7 @@ fn apply(machine: &mut Machine, program: &Program) -> Vec<String> {
 
 /// A random record that changes users, roles or keys, requested by a random user with a random revision of users and
 /// roles.
-fn an_authorized_record() -> impl Strategy<Value = Record> {
+pub fn an_authorized_record() -> impl Strategy<Value = Record> {
     let name = || prop::sample::select(vec!["root", "u", "v"]);
     let key = || prop::sample::select(vec!["a", "b", "c"]);
     let right = prop::sample::select(vec![Type::Read, Type::Write, Type::Readwrite]);

@@ -121,7 +121,7 @@ fn txn_of(
         .prop_map(|(compare, success, failure)| if_then_else(compare, success, failure))
 }
 
-fn a_record() -> impl Strategy<Value = Record> {
+pub fn a_record() -> impl Strategy<Value = Record> {
     use keystead_proto::internal::RecordKind;
     prop_oneof![
         6 => a_put().prop_map(|put| record(RecordKind::Put, &put)),

@@ -1,0 +1,41 @@
+//! The metrics of the cluster's role, and of how far a standby is behind its source.
+
+use keystead_mvcc::Read;
+use keystead_proto::internal::Role;
+
+use super::families::Families;
+use crate::local_member::LocalMember;
+
+pub(super) fn collect(member: &LocalMember, families: &mut Families) {
+    let current = member.role();
+    let roles = [Role::Primary, Role::Standby, Role::Loading, Role::Demoted].map(|role| {
+        let labels = [("role", role.as_str_name().to_lowercase())];
+        (labels, f64::from(u8::from(role == current)))
+    });
+    families.gauges(
+        "keystead_cluster_role",
+        "1 for the role that the cluster has, 0 for the others.",
+        roles,
+    );
+    let follower = member.config.follower.as_ref();
+    let Some(follower) = follower.filter(|_| current != Role::Primary) else {
+        return;
+    };
+    let report = follower.report();
+    families.gauges(
+        "keystead_standby_lag_seconds",
+        "The time since this member last had all changes of its source. Absent if that is not known.",
+        report.lag.map(|lag| ([], lag.as_secs_f64())),
+    );
+    let behind = (report.source_revision - member.reader.store().current()).max(0);
+    families.gauges(
+        "keystead_standby_lag_revisions",
+        "The source's newest known revision minus this member's. Absent until the source has answered.",
+        (report.source_revision > 0).then_some(([], behind as f64)),
+    );
+    families.gauge(
+        "keystead_standby_stalled",
+        "1 while this member knows why the standby does not advance. `keystead standby status` tells the reason.",
+        f64::from(u8::from(report.problem.is_some())),
+    );
+}

@@ -1,0 +1,85 @@
+//! Why a standby did not take changes of its source, and what the follower can do about it.
+
+use std::path::Path;
+
+use keystead_state::load::LoadError;
+use keystead_state::{Format, Refusal};
+
+use crate::snapshot::{DifferenceError, FileError};
+
+/// Why [`Standby`](super::Standby) failed. Afterwards, [`place`](super::Standby::place) tells where to go on.
+#[derive(Debug, thiserror::Error)]
+pub enum StandbyError {
+    /// This member does not lead, or the cluster is no longer where the changes begin.
+    #[error("the standby's leader, role or place has changed")]
+    Moved,
+    /// The standby has this alarm of its own. It can go on when the alarm is disarmed.
+    #[error("the standby has the alarm {0}; it follows again when the alarm is disarmed")]
+    Alarm(&'static str),
+    /// The snapshot ends before the store does. One from another member of the source may do.
+    #[error(
+        "the source is at revision {snapshot}, behind this cluster's revision {store}; if the source has lost data, start \
+         the standby with empty data directories"
+    )]
+    Behind {
+        /// The snapshot's revision.
+        snapshot: i64,
+        /// The store's revision.
+        store: i64,
+    },
+    /// The snapshot has another history than the store, from about this revision on. Nothing was changed.
+    #[error(
+        "the source's history differs from this cluster's at revision {0}, as after a forced promotion or a restore; save a \
+         snapshot if you need this cluster's data, then start the standby with empty data directories"
+    )]
+    Contradicts(i64),
+    /// The source's records gave another revision here. A load of a snapshot repairs the store or refuses.
+    #[error("the source's changes led to revision {store} here, and to revision {expected} there")]
+    Diverged {
+        /// The store's revision.
+        store: i64,
+        /// The source's revision at the same place.
+        expected: i64,
+    },
+    /// The source's records have this format, which this release does not understand.
+    #[error(
+        "the source uses format {0}, and this release understands formats up to {newest}; upgrade the standby",
+        newest = Format::NEWEST
+    )]
+    Newer(u32),
+    /// The snapshot file cannot be read.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// Consensus or the store refused.
+    #[error(transparent)]
+    Refused(Refusal),
+}
+
+impl From<Refusal> for StandbyError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::NoLeader
+            | Refusal::LeaderChanged
+            | Refusal::LeaderLost
+            | Refusal::OutOfOrder => Self::Moved,
+            refusal => Self::Refused(refusal),
+        }
+    }
+}
+
+impl StandbyError {
+    pub(super) fn of_load(error: DifferenceError, file: &Path) -> Self {
+        match error {
+            DifferenceError::File(problem) => Self::File(FileError {
+                path: file.to_owned(),
+                problem,
+            }),
+            DifferenceError::Load(LoadError::Behind { snapshot, store }) => {
+                Self::Behind { snapshot, store }
+            }
+            DifferenceError::Load(LoadError::Contradicts(revision)) => Self::Contradicts(revision),
+            DifferenceError::Load(LoadError::Read(error)) => Self::Refused(error.into()),
+            DifferenceError::Abandoned => Self::Moved,
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! The member's side of a standby: it puts the changes of a source into its own log.
+//!
+//! ```text
+//! source ─► Follower ─► Standby::apply, load ─► records FOLLOW ─► the standby's log ─► every member
+//! ```
+//! A standby is an ordinary cluster. Each record names the place in the source's changes at which it begins, and the
+//! replicated state refuses it anywhere else. So no change is applied twice, whichever member leads.
+
+mod error;
+
+use std::hash::{BuildHasher, RandomState};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::{fs, io};
+
+use keystead_mvcc::Read;
+use keystead_proto::etcdserverpb::AlarmType;
+use keystead_proto::internal::{Copy as CopyRecord, Cursor, Follow, Record, RecordKind, Role};
+use keystead_proto::replication::Batch;
+use keystead_state::{Format, Reader, Refusal, keep_known_fields};
+use prost::Message;
+use tokio::sync::mpsc;
+
+pub use crate::follower::{Follower, HandedOver, Report};
+pub use error::StandbyError;
+
+use crate::lease::{Lessor, Renewal, Renewals};
+use crate::local_member::LocalMember;
+use crate::low_priority::spawn_low_priority;
+use crate::snapshot::Difference;
+
+/// The folder for a snapshot of the source, in the data directory.
+const SCRATCH: &str = "member/standby";
+/// The origin in the cursors of an unfinished load. No source has it, so no batch continues there.
+const UNFINISHED: u64 = 0;
+/// How many copies are read ahead of the log: about a megabyte.
+const QUEUED_COPIES: usize = 2;
+
+/// Feeds a member with the changes of a source. Cheap to clone, and usable from any runtime. It does not keep the member
+/// running.
+#[derive(Clone)]
+pub struct Standby {
+    member: Weak<LocalMember>,
+    reader: Reader,
+    lessor: Arc<Lessor>,
+    scratch_dir: PathBuf,
+}
+
+/// What a member has applied of its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Place {
+    /// The cluster's role. A cluster without data is a primary here.
+    pub role: Role,
+    /// Where the source's changes continue. None if the cluster needs a [load](Standby::load) first.
+    pub cursor: Option<Cursor>,
+    /// The store's revision.
+    pub revision: i64,
+    /// The source's cluster id; 0 if the cluster never had a source.
+    pub cluster_id: u64,
+    /// Whether the cluster is a primary because it was promoted.
+    pub promoted: bool,
+    /// Whether the cluster is a primary without any data, which may become a standby.
+    pub empty: bool,
+}
+
+impl Standby {
+    /// Removes what an earlier run has left in the scratch directory.
+    pub(crate) fn new(member: &Arc<LocalMember>, lessor: Arc<Lessor>) -> io::Result<Self> {
+        let scratch_dir = member.config.data_dir.join(SCRATCH);
+        if scratch_dir.exists() {
+            fs::remove_dir_all(&scratch_dir)?;
+        }
+        if member.config.follower.is_some() {
+            fs::create_dir_all(&scratch_dir)?;
+        }
+        Ok(Self {
+            member: Arc::downgrade(member),
+            reader: member.reader.clone(),
+            lessor,
+            scratch_dir,
+        })
+    }
+
+    /// What this member has applied. The revision is at least that of the cursor.
+    pub fn place(&self) -> Place {
+        let state = self.reader.role_state();
+        Place {
+            role: state.role,
+            cursor: state.cursor.filter(|cursor| cursor.origin != UNFINISHED),
+            revision: self.reader.store().current(),
+            cluster_id: state.cluster_id,
+            promoted: state.role == Role::Primary && state.promoted_at > 0,
+            empty: self.reader.is_empty(),
+        }
+    }
+
+    /// Whether this member leads its cluster. Only the leader can apply and load.
+    pub fn leads(&self) -> bool {
+        self.member().is_ok_and(|member| member.consensus.leads())
+    }
+
+    /// A directory for the source's snapshot. It is empty at each start.
+    pub fn scratch_dir(&self) -> PathBuf {
+        self.scratch_dir.clone()
+    }
+
+    /// Applies a batch that begins at the cursor of [`place`](Self::place), in one record.
+    ///
+    /// # Errors
+    /// [`StandbyError::Diverged`] after the batch was applied. After [`StandbyError::Moved`] and
+    /// [`StandbyError::Refused`] it may have been. Otherwise nothing was changed.
+    pub async fn apply(&self, batch: Batch) -> Result<(), StandbyError> {
+        let member = self.member()?;
+        let after = batch.after.ok_or(StandbyError::Moved)?;
+        let mut end = after;
+        let mut records = Vec::new();
+        let has_changes = !batch.changes.is_empty();
+        for change in batch.changes {
+            if Format::numbered(change.format) > Format::NEWEST {
+                return Err(StandbyError::Newer(change.format));
+            }
+            (end.position, end.digest) = (change.position, change.digest);
+            records.extend(change.records);
+        }
+        let known = records.iter_mut().try_for_each(keep_known_fields);
+        known.map_err(|error| Refusal::NotUnderstood(error.to_string().into()))?;
+        if has_changes {
+            let follow = Follow {
+                after: Some(after),
+                end: Some(end),
+                records,
+                cluster_id: batch.cluster_id,
+                loading: false,
+            };
+            propose(&member, member.consensus.status().term, &follow).await?;
+        }
+        let place = self.place();
+        if place.role != Role::Standby || place.cursor != Some(end) {
+            return Err(StandbyError::Moved);
+        }
+        let (store, expected) = (place.revision, batch.source_revision);
+        if end.position == batch.source_position && expected > 0 && store != expected {
+            return Err(StandbyError::Diverged { store, expected });
+        }
+        Ok(())
+    }
+
+    /// Brings the store to the state of a snapshot file, after which the source's changes continue at `cursor`. The caller
+    /// must have checked the file's digest.
+    ///
+    /// Only rows above the store's revision enter the log. A standby goes on serving unless the file lacks some of them.
+    ///
+    /// # Errors
+    /// [`StandbyError::Behind`] and [`StandbyError::Contradicts`]: nothing was changed. After the others, and if the future
+    /// is dropped, a part may have been loaded. The next load continues there, also with another file.
+    pub async fn load(
+        &self,
+        file: &Path,
+        cursor: Cursor,
+        cluster_id: u64,
+    ) -> Result<(), StandbyError> {
+        let member = self.member()?;
+        let term = member.consensus.status().term;
+        member.consensus.read_barrier().await?;
+        let before = self.reader.role_state();
+        if before.role == Role::Primary && !self.reader.is_empty() {
+            return Err(Refusal::HasOwnData.into());
+        }
+        let failed = |error| StandbyError::of_load(error, file);
+        let (path, reader) = (file.to_owned(), self.reader.clone());
+        let compared = spawn_low_priority(move || Difference::of(&path, reader));
+        let difference = compared
+            .await
+            .map_err(|_| Refusal::Stopped)?
+            .map_err(failed)?;
+        let mut follow = Follow {
+            end: before.cursor,
+            cluster_id,
+            loading: before.role != Role::Standby || difference.skips_revisions(),
+            ..Follow::default()
+        };
+        // Each record gets a cursor that no earlier record of this cluster had.
+        let mut unfinished = Cursor {
+            origin: UNFINISHED,
+            digest: RandomState::new().hash_one(term),
+            ..Cursor::default()
+        };
+        let (sender, mut copies) = mpsc::channel(QUEUED_COPIES);
+        let reading = spawn_low_priority(move || difference.send(&sender));
+        while let Some(copy) = copies.recv().await {
+            unfinished.position += 1;
+            advance(&mut follow, &copy, unfinished);
+            propose(&member, term, &follow).await?;
+        }
+        let last = reading
+            .await
+            .map_err(|_| Refusal::Stopped)?
+            .map_err(failed)?;
+        advance(&mut follow, &last, cursor);
+        follow.loading = false;
+        propose(&member, term, &follow).await
+    }
+
+    /// The answer of HashKV at `revision`, and the compacted revision on which it depends.
+    ///
+    /// # Errors
+    /// [`StandbyError::Refused`] if the store does not have the revision.
+    pub async fn hash(&self, revision: i64) -> Result<(u32, i64), StandbyError> {
+        let store = self.reader.store().clone();
+        let hashed = spawn_low_priority(move || store.hash_kv(revision)).await;
+        let hashed = hashed
+            .map_err(|_| Refusal::Stopped)?
+            .map_err(Refusal::from)?;
+        Ok((hashed.hash, hashed.compact_revision))
+    }
+
+    /// Renews a lease of a promoted cluster, as a client's keepalive does. Returns whether the lease was renewed.
+    pub async fn renew(&self, lease: i64) -> bool {
+        let Some(member) = self
+            .member
+            .upgrade()
+            .filter(|member| member.role() == Role::Primary)
+        else {
+            return false;
+        };
+        let renewals = Renewals::new(
+            member.consensus.clone(),
+            self.lessor.clone(),
+            member.config.consensus.election_timeout,
+            member.config.request_timeout(),
+        );
+        matches!(renewals.renew(lease).await, Ok(Renewal::Alive { .. }))
+    }
+
+    fn member(&self) -> Result<Arc<LocalMember>, Refusal> {
+        self.member.upgrade().ok_or(Refusal::Stopped)
+    }
+}
+
+/// Makes `follow` the next record of a load.
+fn advance(follow: &mut Follow, copy: &CopyRecord, end: Cursor) {
+    follow.after = follow.end.replace(end);
+    follow.records = vec![own_record(RecordKind::Copy, copy)];
+}
+
+/// Proposes a record as the leader of `term`, for as long as the flusher needs to make room for it.
+async fn propose(member: &LocalMember, term: u64, follow: &Follow) -> Result<(), StandbyError> {
+    let record = own_record(RecordKind::Follow, follow);
+    // The state applies the source's records in spite of the standby's alarms, so they are enforced here.
+    if let Some(alarm) = member.reader.alarms().first() {
+        return Err(StandbyError::Alarm(alarm.alarm().as_str_name()));
+    }
+    let admitted = member.admit_cost(record.payload.len() as u64);
+    admitted.map_err(|_| StandbyError::Alarm(AlarmType::Nospace.as_str_name()))?;
+    loop {
+        match member
+            .consensus
+            .propose_one_in_term(record.clone(), term)
+            .await
+        {
+            Ok(_) => return Ok(()),
+            Err(Refusal::Timeout) if member.consensus.leads() => {}
+            // An attempt that timed out has been applied after all.
+            Err(Refusal::OutOfOrder) if member.reader.role_state().cursor == follow.end => {
+                return Ok(());
+            }
+            Err(refusal) => return Err(refusal.into()),
+        }
+    }
+}
+
+fn own_record(kind: RecordKind, message: &impl Message) -> Record {
+    Record {
+        kind: kind.into(),
+        payload: message.encode_to_vec().into(),
+        own: true,
+        ..Record::default()
+    }
+}
