@@ -33,6 +33,8 @@ pub(crate) struct Classification {
 const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::Unavailable,        "etcdserver: no leader",            row(Kind::Unavailable, NotApplied).retryable().endpoint_at_fault()),
     (Code::Unavailable,        "rpc not supported for learner",    row(Kind::Unavailable, NotApplied).retryable().endpoint_at_fault()),
+    // A standby ends a watch stream with this code for a token of its source.
+    (Code::Unavailable,        "invalid auth token",               row(Kind::Unauthenticated, NotApplied).stale_token()),
     (Code::Unavailable,        "not capable",                      row(Kind::Unimplemented, NotApplied)),
     (Code::Unavailable,        "unhealthy cluster",                row(Kind::Unavailable, NotApplied)),
     (Code::Unavailable,        "leader changed",                   row(Kind::Unavailable, Unknown)),

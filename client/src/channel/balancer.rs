@@ -5,7 +5,8 @@
 //! ejected, the client waits for the one that returns first, so a client with a single endpoint never gives up on it.
 //!
 //! The endpoints come from the user's options and from the SRV records named there. With endpoint sync, the members'
-//! own client URLs replace them. If all of those fail, the configured endpoints are tried again too.
+//! own client URLs replace them. If all of those fail, or their cluster is not the primary, the configured endpoints
+//! are tried again too.
 //!
 //! Threads that wait for their calls use a second connection to the same endpoint: see [`DrivenBy`]. When the endpoint
 //! fails or is removed, both connections are replaced.
@@ -62,6 +63,8 @@ struct State {
     endpoints: Vec<Endpoint>,
     /// `endpoints` came from the member list.
     from_member_list: bool,
+    /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
+    needs_other_cluster: bool,
     /// The endpoint of both connections.
     current: usize,
     /// Indexed by [`DrivenBy`].
@@ -109,6 +112,7 @@ impl Balancer {
         let mut state = State {
             endpoints: Vec::new(),
             from_member_list: false,
+            needs_other_cluster: false,
             current: 0,
             links: Default::default(),
             connecting: false,
@@ -225,6 +229,17 @@ impl Balancer {
         }
     }
 
+    /// Like `eject`, after a refusal that the whole cluster would repeat. The configured endpoints may name another one.
+    pub(super) fn leave_cluster(&self, connection: &Arc<Connection>) {
+        self.state.lock().needs_other_cluster = true;
+        self.eject(connection);
+    }
+
+    /// The number of endpoints that [`leave_cluster`](Self::leave_cluster) can lead to, as far as they are known.
+    pub(super) fn reachable_endpoints(&self) -> usize {
+        self.endpoints().max(self.configured.addresses.len())
+    }
+
     /// Replaces the endpoints with those from the member list. An empty list changes nothing.
     pub(super) fn set_members(&self, addresses: Vec<Address>) {
         let mut state = self.state.lock();
@@ -335,8 +350,9 @@ impl Balancer {
     /// kept, and DNS is asked only after all of them have failed.
     async fn resolve_services(&self, driven_by: DrivenBy) {
         let from_member_list = {
-            let state = self.state.lock();
-            if state.from_member_list && !state.all_failed(driven_by) {
+            let mut state = self.state.lock();
+            let needs_other_cluster = std::mem::take(&mut state.needs_other_cluster);
+            if state.from_member_list && !state.all_failed(driven_by) && !needs_other_cluster {
                 return;
             }
             state.from_member_list

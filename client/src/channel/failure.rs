@@ -61,6 +61,16 @@ impl Failure {
         }
     }
 
+    /// Whether a learner, a standby or a demoted cluster refused the call.
+    pub(super) fn is_refused_by_role(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message.contains("rpc not supported for learner"))
+    }
+
+    /// Whether the alarm CORRUPT refused the call. It also stops an etcd whose standby takes over.
+    pub(super) fn is_refused_by_alarm(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message == "etcdserver: corrupt cluster")
+    }
+
     /// The gRPC status code and the message.
     pub(crate) fn into_status(self) -> (Code, String) {
         match self {

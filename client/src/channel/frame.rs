@@ -136,8 +136,23 @@ pub(super) fn status(headers: &HeaderMap) -> Option<Result<(), Failure>> {
     let text = headers
         .get("grpc-message")
         .map_or(&b""[..], |text| text.as_bytes());
-    let message = percent_decode(text).decode_utf8_lossy().into_owned();
+    let mut message = percent_decode(text).decode_utf8_lossy().into_owned();
+    if let Some(role) = headers.get("keystead-role") {
+        message = format!("{} ({message})", describe_role(role.as_bytes()));
+    }
     Some(Err(Failure::Status { code, message }))
+}
+
+/// A cluster that is not a primary refuses with etcd's text for learners, and names its role in a trailer.
+fn describe_role(role: &[u8]) -> &'static str {
+    match role {
+        b"STANDBY" => {
+            "this cluster is a standby, which serves only serializable reads and watches until it is promoted"
+        }
+        b"LOADING" => "this cluster is a standby, and is still copying the data of its source",
+        b"DEMOTED" => "this cluster was demoted; use the endpoints of the cluster that took over",
+        _ => "this cluster is not a primary",
+    }
 }
 
 /// Maps an HTTP error, usually from a proxy, to a gRPC status as the gRPC specification does.

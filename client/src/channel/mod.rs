@@ -497,8 +497,12 @@ impl Channel {
                 }
                 Err(failure) => failure,
             };
-            let classification = Classification::of(&failure, effect);
-            if classification.endpoint_at_fault {
+            let mut classification = Classification::of(&failure, effect);
+            if self.may_have_moved(&failure, last) {
+                classification.retryable = true;
+                classification.endpoint_at_fault = true;
+                self.balancer.leave_cluster(&connection);
+            } else if classification.endpoint_at_fault {
                 self.balancer.eject(&connection);
             } else if matches!(failure, Failure::Unsent(_)) {
                 self.balancer.drop_connection(&connection);
@@ -514,6 +518,18 @@ impl Channel {
                 sleep(ATTEMPTS.after(last.failures)).await;
             }
         }
+    }
+
+    /// Whether the call was not applied, and another cluster among the endpoints may serve it now or soon. After the alarm
+    /// CORRUPT, the call tries each endpoint once, and goes on only if it has met a standby.
+    fn may_have_moved(&self, failure: &Failure, last: &mut Attempt) -> bool {
+        if failure.is_refused_by_role() {
+            last.met_standby = true;
+            return true;
+        }
+        failure.is_refused_by_alarm()
+            && (last.met_standby
+                || (last.failures as usize) + 1 < self.balancer.reachable_endpoints())
     }
 
     /// The deadline passed during an attempt.
@@ -554,6 +570,8 @@ struct Attempt {
     reads_before: u64,
     failures: u32,
     failure: Option<Failure>,
+    /// An endpoint has refused because of its role.
+    met_standby: bool,
 }
 
 impl Attempt {

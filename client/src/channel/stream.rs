@@ -113,7 +113,9 @@ pub(super) struct Origin {
 
 impl Origin {
     fn error(&self, failure: Failure, effect: Effect) -> Error {
-        if Classification::of(&failure, effect).endpoint_at_fault {
+        if failure.is_refused_by_role() {
+            self.balancer.leave_cluster(&self.connection);
+        } else if Classification::of(&failure, effect).endpoint_at_fault {
             self.balancer.eject(&self.connection);
         }
         self.refused(failure, effect)

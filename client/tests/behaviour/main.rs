@@ -17,6 +17,7 @@ mod queue;
 mod registry;
 mod scan;
 mod session;
+mod standby;
 mod telemetry;
 mod time_limit;
 mod waiting_thread;
