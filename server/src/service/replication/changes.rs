@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_proto::internal::{Cursor, Record, RecordKind};
+use keystead_proto::internal::{Cursor, Record, RecordKind, Role};
 use keystead_proto::replication::{Batch, Change, ChangesRequest};
 use keystead_raft::{AppliedEntry, Format, Head, Tail, TailError};
-use keystead_state::Refusal;
+use keystead_state::{Refusal, RoleState};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -60,6 +60,7 @@ async fn open(
     message: &Bytes,
 ) -> Result<BatchReader, GrpcStatus> {
     let request: ChangesRequest = decode_in_stream(message)?;
+    require_own_log(member)?;
     // The member then has every entry that another member may have sent, and the current users.
     member.consensus.read_barrier().await?;
     member.require_root(metadata).await?;
@@ -75,6 +76,7 @@ async fn open(
     if after.position > head.position {
         return Err(Gap::Restored.report(member));
     }
+    last_write(member, after.position)?;
     let tail = member.consensus.tail(after.position);
     let tail = tail.ok_or(Refusal::TooManyRequests)?;
     let reading = spawn_blocking(move || (tail.digest(), tail));
@@ -99,9 +101,10 @@ async fn send(
     let mut confirmed = Instant::now();
     loop {
         let (head, cluster_id) = (member.consensus.head(), member.header().cluster_id);
-        // Checked after the head is known, so that the client gets no entry after the one that took its rights.
+        // Checked after the head is known, so that the client gets no entry after one that changed its rights or the role.
         member.require_root(metadata).await?;
-        let reading = spawn_blocking(move || (reader.batch(head, cluster_id), reader));
+        let last_write = last_write(member, reader.cursor.position)?;
+        let reading = spawn_blocking(move || (reader.batch(head, last_write, cluster_id), reader));
         let batch;
         (batch, reader) = reading.await.map_err(|_| Refusal::Stopped)?;
         let batch = batch.map_err(|error| failed(member, error))?;
@@ -123,6 +126,26 @@ async fn send(
     }
 }
 
+/// A standby's log has the changes of its source only inside other records, so it is not offered.
+fn require_own_log(member: &LocalMember) -> Result<RoleState, Refusal> {
+    let (role, state) = (member.role(), member.reader.role_state());
+    let mut roles = [role, state.role].into_iter();
+    match roles.find(|role| matches!(role, Role::Standby | Role::Loading)) {
+        Some(role) => Err(Refusal::NotPrimary(role)),
+        None => Ok(state),
+    }
+}
+
+/// Checks that the cluster has been a primary from `position` on, and returns the position at which its writes end.
+/// Writes that reach the log after a demotion are refused there, so a standby must not apply them.
+fn last_write(member: &LocalMember, position: u64) -> Result<u64, GrpcStatus> {
+    let state = require_own_log(member)?;
+    if position < state.promoted_at {
+        return Err(Gap::Promoted.report(member));
+    }
+    Ok(state.demoted_at.unwrap_or(u64::MAX))
+}
+
 /// Turns the log into batches.
 struct BatchReader {
     tail: Tail,
@@ -132,7 +155,7 @@ struct BatchReader {
 
 impl BatchReader {
     /// The next batch as a gRPC message. Blocks.
-    fn batch(&mut self, head: Head, cluster_id: u64) -> Result<Bytes, TailError> {
+    fn batch(&mut self, head: Head, last_write: u64, cluster_id: u64) -> Result<Bytes, TailError> {
         let entries = self.tail.read(head, BATCH_BYTES)?;
         let after = Some(self.cursor);
         if let Some(last) = entries.last() {
@@ -140,7 +163,10 @@ impl BatchReader {
         }
         Ok(framed(&Batch {
             after,
-            changes: entries.into_iter().map(change).collect(),
+            changes: entries
+                .into_iter()
+                .map(|entry| change(entry, last_write))
+                .collect(),
             source_position: head.position,
             source_revision: head.revision,
             cluster_id,
@@ -148,7 +174,10 @@ impl BatchReader {
     }
 }
 
-fn change(mut entry: AppliedEntry) -> Change {
+fn change(mut entry: AppliedEntry, last_write: u64) -> Change {
+    if entry.position > last_write {
+        entry.records.clear();
+    }
     entry.records.retain(is_passed_on);
     let format = entry.records.iter().map(Format::needed_by).max();
     Change {
@@ -173,7 +202,8 @@ fn is_passed_on(record: &Record) -> bool {
     }
 }
 
-/// Why the log cannot continue from a cursor. The client then needs a snapshot.
+/// Why the log cannot continue from a cursor. The client then needs a snapshot. It tells the first two
+/// by the words "another cluster" and "was restored".
 #[derive(Debug, thiserror::Error)]
 enum Gap {
     #[error("the earlier changes came from another cluster")]
@@ -184,6 +214,8 @@ enum Gap {
     Restored,
     #[error("the member has purged the log entries that follow")]
     Purged,
+    #[error("the cluster was promoted after the earlier changes")]
+    Promoted,
 }
 
 impl Gap {
