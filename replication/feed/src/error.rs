@@ -29,7 +29,7 @@ pub enum FeedError {
 /// Why a source cannot continue from a cursor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Why {
-    /// The member's log does not continue there, for the reason that the member gave.
+    /// The member has purged that part of its log, or the cluster was promoted since. The text is the member's.
     #[error("{0}")]
     Log(String),
     /// The cursor is a place in a log, and the source is etcd or an older Keystead.

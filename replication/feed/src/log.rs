@@ -118,7 +118,7 @@ impl Log {
                 Err(error) => error,
             };
             match gap(&error) {
-                Some(_) if asked < self.endpoints => asked += 1,
+                Some(why) if why != Why::Restored && asked < self.endpoints => asked += 1,
                 Some(why) => return Err(why.into()),
                 None => return Err(error.into()),
             }
@@ -156,6 +156,8 @@ impl Log {
 /// Why the member that gave this answer cannot continue. `None` for other errors.
 fn gap(error: &Error) -> Option<Why> {
     match error.code {
+        Code::OutOfRange if error.message.contains("was restored") => Some(Why::Restored),
+        Code::OutOfRange if error.message.contains("another cluster") => Some(Why::OtherCluster),
         Code::OutOfRange => Some(Why::Log(error.message.clone())),
         Code::Unimplemented => Some(Why::NoLog),
         _ => None,

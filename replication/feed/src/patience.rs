@@ -21,6 +21,10 @@ impl Patience {
         self.0
     }
 
+    pub(crate) fn was_exceeded_twice(&self) -> bool {
+        self.0 > 2 * SHORTEST
+    }
+
     pub(crate) fn exceeded(&mut self) {
         self.0 = (self.0 * 2).min(LONGEST);
     }

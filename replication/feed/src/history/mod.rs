@@ -103,7 +103,9 @@ impl History {
             Some(session) => session,
             None => Session::open(&self.relay, self.cursor).await?,
         };
-        self.gather(&mut session, refresh).await?;
+        if let Err(error) = self.gather(&mut session, refresh).await {
+            return Err(self.explain(session, error).await);
+        }
         let batch = self.batch(&mut session).await?;
         (self.session, self.patience) = (Some(session), Patience::default());
         Ok(batch)
@@ -145,7 +147,10 @@ impl History {
                 Ok(()) = refresh.changed() => refresh.mark_changed(),
                 () = until(gathered_at) => {}
                 () = until(due) => {}
-                () = until(stalled_at) => return Err(self.stalled(session)),
+                () = until(stalled_at) => {
+                    self.patience.exceeded();
+                    return Err(session.give_up("the member has stopped sending its events"));
+                }
             }
         }
     }
@@ -164,20 +169,22 @@ impl History {
         }
     }
 
-    /// The source has revisions that the watch does not send.
-    fn stalled(&mut self, session: &Session) -> FeedError {
-        let found = match &session.polling {
-            Polling::Done(polled, _) => polled.compacted,
-            _ => None,
-        };
-        // etcd before 3.5.16 drops the deletions at the compacted revision.
+    /// Tells why the watch does not continue the history. etcd before 3.5.16 drops the deletions at the compacted revision,
+    /// so the rows of the cursor's revision may differ or never come, although the source was not restored.
+    async fn explain(&mut self, session: Session, error: FeedError) -> FeedError {
         let revision = self.cursor.position as i64;
-        if found.unwrap_or(self.compacted) >= revision && !session.revisions.has_received(revision)
-        {
-            return Why::Compacted.into();
+        let is_suspect = match &error {
+            FeedError::NeedsSnapshot(Why::Restored) => true,
+            _ => self.patience.was_exceeded_twice() && !session.revisions.has_received(revision),
+        };
+        if !is_suspect {
+            return error;
         }
-        self.patience.exceeded();
-        session.give_up("the member has stopped sending its events")
+        match poll::compaction(&self.relay, revision - 1).await {
+            Ok(Some(_)) => Why::Compacted.into(),
+            Ok(None) => error,
+            Err(error) => error.into(),
+        }
     }
 
     /// Delivers the oldest revisions, and the poll if they reach it.

@@ -119,7 +119,7 @@ async fn ttl(relay: Relay, id: i64) -> Result<Option<CopiedLease>, Error> {
 ///
 /// Only the refusal of a watch names it. A watch that is not refused makes etcd read the whole history, so a read of one
 /// key first shows that it will be.
-async fn compaction(relay: &Relay, known: i64) -> Result<Option<i64>, Error> {
+pub(super) async fn compaction(relay: &Relay, known: i64) -> Result<Option<i64>, Error> {
     let probe = RangeRequest {
         key: "\0".into(),
         revision: known.max(1),
