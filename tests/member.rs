@@ -13,6 +13,7 @@
 //! - `mishaps`: single faults at critical moments.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
+//! - `replication`: continuous backups and standbys.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
 //! - `space`: a full disk.
 //! - `tls`: servers with certificates.
@@ -31,6 +32,7 @@ mod discovery;
 mod mishaps;
 mod nameserver;
 mod power;
+mod replication;
 mod shell;
 mod space;
 mod tls;

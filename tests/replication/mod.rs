@@ -1,0 +1,3 @@
+//! Backups and standbys.
+
+mod feed;
