@@ -238,14 +238,18 @@ pub(crate) fn lost(why: impl std::fmt::Display) -> Error {
     Error::local(Kind::LockLost, Code::Aborted, message)
 }
 
-/// Whether the failure may be transient. Some refusals are not, although their outcome is unknown.
+/// Whether the failure may be transient. Some refusals are not, although their outcome is unknown. The alarm CORRUPT is:
+/// it also stops etcd's writes while a standby takes over.
 pub(crate) fn is_transient(error: &Error) -> bool {
     !matches!(
         error.kind,
         Kind::NoSpace | Kind::TooLarge | Kind::PermissionDenied
     ) && (error.retryable
         || error.outcome == Outcome::Unknown
-        || matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded))
+        || matches!(
+            error.kind,
+            Kind::Unavailable | Kind::DeadlineExceeded | Kind::Corrupt
+        ))
 }
 
 /// The `count` oldest entries below `prefix`, or the newest for `Order::Descending`.

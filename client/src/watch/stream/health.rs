@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keystead_proto::etcdserverpb::RangeRequest;
+use keystead_proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use tokio::time::Instant;
 
 use super::StreamHandle;
@@ -27,8 +27,15 @@ impl WatchStream {
                 self.failed(other_cluster(header.cluster_id, ""));
             }
             Ok(header) => {
-                if header.revision < confirmed.unwrap_or(0) || header.raft_term < self.term {
+                if header.revision < confirmed.unwrap_or(0) {
                     self.restored(header);
+                } else if header.raft_term < self.term {
+                    // A standby has its source's cluster id and revisions, but members and terms of its own.
+                    if lacks_member(self.handle.clone(), self.term_member).await {
+                        (self.term, self.term_member) = (header.raft_term, header.member_id);
+                    } else {
+                        self.restored(header);
+                    }
                 }
                 self.lag_expected = true;
             }
@@ -41,7 +48,7 @@ impl WatchStream {
             revision = header.revision,
             "the cluster is at an older revision than its watches: it was restored from a snapshot"
         );
-        self.term = header.raft_term;
+        (self.term, self.term_member) = (header.raft_term, header.member_id);
         for slot in self.slots.values() {
             slot.feed.gap(ResetCause::Restored);
         }
@@ -147,6 +154,16 @@ fn hung(stream: &OpenStream) -> End {
 fn other_cluster(cluster: u64, endpoint: &str) -> Error {
     let text = format!("the member belongs to another cluster, {cluster:x}");
     Error::new(Failure::Unreachable(text), Effect::Read, endpoint)
+}
+
+/// Whether the cluster certainly has no member with this id.
+async fn lacks_member(handle: Arc<StreamHandle>, id: u64) -> bool {
+    let request = MemberListRequest::default();
+    let listed = handle
+        .channel
+        .call(&rpc::MEMBER_LIST, &request, &handle.call);
+    let listed = listed.await;
+    listed.is_ok_and(|listed| listed.members.iter().all(|member| member.id != id))
 }
 
 /// Reads the cluster's revision and term with a linearizable read of a watched key, which the user is allowed to read.

@@ -46,6 +46,8 @@ pub(super) struct WatchStream {
     pub(super) cluster: u64,
     /// The highest Raft term seen in that cluster.
     pub(super) term: u64,
+    /// The member that last reported that term.
+    pub(super) term_member: u64,
     /// Endpoints that reported another cluster id, with that id.
     pub(super) other_clusters: HashMap<String, u64>,
     /// A linearizable read has just shown that the cluster lost nothing. The next member may therefore be behind.
@@ -95,6 +97,7 @@ impl WatchStream {
             failure: None,
             cluster: 0,
             term: 0,
+            term_member: 0,
             other_clusters: HashMap::new(),
             lag_expected: false,
             done: false,
@@ -343,7 +346,9 @@ impl WatchStream {
         if header.cluster_id != 0 {
             self.cluster = header.cluster_id;
         }
-        self.term = self.term.max(header.raft_term);
+        if header.raft_term >= self.term {
+            (self.term, self.term_member) = (header.raft_term, header.member_id);
+        }
         if answer.created {
             return self.created(stream, answer, header);
         }
