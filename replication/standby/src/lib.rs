@@ -1,1 +1,21 @@
-//! Keeps a standby in step with its source.
+//! Keeps a standby in step with its source. The binary runs a [`Follower`] beside every member of a standby.
+//!
+//! ```text
+//! every member  monitor    asks the source each second who it is and how far it has come
+//!               hand_over  stops the source's writes for a promotion
+//! the leader    follow     applies the source's feed, and loads a snapshot where the feed cannot continue
+//!               leases     after a promotion, renews the leases that clients still renew at the old etcd
+//! ```
+//! The follower stores nothing. Its place is part of the replicated state, so any leader continues there.
+
+mod follow;
+mod follower;
+mod hand_over;
+mod leases;
+mod member;
+mod monitor;
+mod problem;
+mod progress;
+mod source;
+
+pub use follower::{Follower, Following};

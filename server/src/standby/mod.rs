@@ -94,6 +94,28 @@ impl Standby {
         }
     }
 
+    /// The cluster id that clients see: the source's, if the cluster has had one. 0 if the member has stopped.
+    pub fn cluster_id(&self) -> u64 {
+        self.member()
+            .map_or(0, |member| member.headers.at(0).cluster_id)
+    }
+
+    /// The revision at which the store is compacted.
+    pub fn compacted(&self) -> i64 {
+        self.reader.store().compacted()
+    }
+
+    /// The ids of all leases.
+    pub fn leases(&self) -> Vec<i64> {
+        self.reader.leases().into_iter().map(|(id, _)| id).collect()
+    }
+
+    /// The revision of users and roles, and whether authentication is enabled.
+    pub fn auth_status(&self) -> (u64, bool) {
+        let auth = self.reader.auth();
+        (auth.revision(), auth.enabled())
+    }
+
     /// Whether this member leads its cluster. Only the leader can apply and load.
     pub fn leads(&self) -> bool {
         self.member().is_ok_and(|member| member.consensus.leads())

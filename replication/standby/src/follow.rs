@@ -1,0 +1,158 @@
+//! The leader's work: applies the source's changes, and loads a snapshot when they cannot continue from the standby's place.
+
+use std::convert::Infallible;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use keystead_feed::{self as feed, Feed, FeedError, Why};
+use keystead_server::standby::StandbyError;
+use tokio::time::{sleep, sleep_until};
+use tracing::info;
+
+use crate::member::{Member, whenever};
+use crate::problem::Problem;
+
+/// The pause after a problem, and the least one between two snapshots.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The pause between two snapshots doubles up to this while they fail, because each one burdens the source.
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
+/// Follows the source whenever the member leads a cluster that does so. Runs until the future is dropped.
+pub(crate) async fn run(member: &Member, source: &feed::Source) {
+    let is_due = || member.standby.leads() && member.follows();
+    whenever(is_due, || Leader::new(member, source).run()).await;
+}
+
+/// Follows for as long as the member leads.
+struct Leader<'a> {
+    member: &'a Member,
+    source: &'a feed::Source,
+    /// No snapshot is taken before this time.
+    next_snapshot: Instant,
+    snapshot_pause: Duration,
+}
+
+impl<'a> Leader<'a> {
+    fn new(member: &'a Member, source: &'a feed::Source) -> Self {
+        Self {
+            member,
+            source,
+            next_snapshot: Instant::now(),
+            snapshot_pause: PAUSE,
+        }
+    }
+
+    async fn run(mut self) {
+        loop {
+            let Err(problem) = self.follow().await;
+            if !matches!(problem, Problem::Standby(StandbyError::Moved)) {
+                self.member.progress.lock().feed.set(Some(&problem));
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn follow(&mut self) -> Result<Infallible, Problem> {
+        let is_etcd = self.member.check_source().await?.is_etcd;
+        let mut feed = match self.member.standby.place().cursor {
+            Some(cursor) if cursor.by_revision == is_etcd => self.source.follow(cursor).await,
+            _ => {
+                self.load("the standby has no place in the source's changes")
+                    .await?
+            }
+        };
+        loop {
+            let reason = self.apply(feed).await?;
+            feed = self.load(&reason).await?;
+        }
+    }
+
+    /// Applies batches until a snapshot is needed, and returns why.
+    async fn apply(&self, mut feed: Feed) -> Result<String, Problem> {
+        let Member {
+            standby,
+            progress,
+            wants_refresh,
+            ..
+        } = self.member;
+        let mut requests = wants_refresh.subscribe();
+        requests.mark_changed();
+        let mut is_refreshing = false;
+        loop {
+            let next = tokio::select! {
+                biased;
+                Ok(()) = requests.changed() => {
+                    is_refreshing = *requests.borrow_and_update();
+                    if is_refreshing {
+                        feed.refresh();
+                    }
+                    continue;
+                }
+                next = feed.next() => next,
+            };
+            let batch = match next {
+                Ok(batch) => batch,
+                // The standby may have the only copy of the lost changes.
+                Err(FeedError::NeedsSnapshot(Why::Restored)) => return Err(Problem::Restored),
+                Err(FeedError::NeedsSnapshot(why)) => return Ok(why.to_string()),
+                Err(error) => {
+                    progress.lock().feed.set(Some(&error.into()));
+                    continue;
+                }
+            };
+            self.member.check_cluster(batch.cluster_id)?;
+            let is_complete = feed::end(&batch).position == batch.source_position;
+            match standby.apply(batch).await {
+                Err(error @ StandbyError::Diverged { .. }) => return Ok(error.to_string()),
+                applied => applied?,
+            }
+            progress.lock().feed.set(None);
+            if is_refreshing && is_complete && !requests.has_changed().unwrap_or(false) {
+                wants_refresh.send_replace(false);
+            }
+        }
+    }
+
+    /// Brings the standby to the state of a new snapshot, and returns the feed that continues there.
+    async fn load(&mut self, reason: &str) -> Result<Feed, Problem> {
+        sleep_until(self.next_snapshot.into()).await;
+        self.member.check_source().await?;
+        info!(reason, "taking a snapshot of the source");
+        let loaded = self.save_and_load().await;
+        self.snapshot_pause = match loaded {
+            Ok(_) => PAUSE,
+            Err(_) => LONGEST_PAUSE.min(self.snapshot_pause * 2),
+        };
+        self.next_snapshot = Instant::now() + self.snapshot_pause;
+        loaded
+    }
+
+    async fn save_and_load(&self) -> Result<Feed, Problem> {
+        let (standby, begin) = (&self.member.standby, Instant::now());
+        let file = Scratch(standby.scratch_dir().join("source.db"));
+        let (snapshot, feed) = self.source.snapshot(&file.0).await?;
+        self.member.check_cluster(snapshot.cluster_id)?;
+        standby
+            .load(&file.0, snapshot.cursor, snapshot.cluster_id)
+            .await?;
+        info!(revision = snapshot.revision, took = ?begin.elapsed(), "loaded a snapshot of the source");
+        Ok(feed)
+    }
+}
+
+impl Drop for Leader<'_> {
+    fn drop(&mut self) {
+        self.member.progress.lock().feed.set(None);
+    }
+}
+
+/// A file that is removed when it is dropped.
+struct Scratch(PathBuf);
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        // The file may not exist. If it stays, the next snapshot or the next start removes it.
+        fs::remove_file(&self.0).ok();
+    }
+}

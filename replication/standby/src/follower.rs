@@ -1,0 +1,117 @@
+//! The follower as the binary and the member see it. All its work runs on one thread of its own.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use futures::future::BoxFuture;
+use keystead_client::{Client, ConnectOptions};
+use keystead_proto::internal::Role;
+use keystead_server::standby::{self, HandedOver, Report, Standby};
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::{oneshot, watch};
+
+use crate::member::Member;
+use crate::progress::Progress;
+use crate::source::Source;
+use crate::{follow, hand_over, leases, monitor};
+
+/// Follows a source beside a member. The member's configuration needs it before the member starts, so it begins its work
+/// in a second step.
+pub struct Follower {
+    /// For the feed and its snapshots.
+    bulk: Client,
+    /// For all other calls.
+    control: Client,
+    started: OnceLock<(Arc<Member>, Handle)>,
+}
+
+/// Stops the follower when it is dropped.
+pub struct Following {
+    _stop: oneshot::Sender<()>,
+}
+
+impl Follower {
+    /// Prepares to follow the source that `options` name, without connecting.
+    ///
+    /// # Errors
+    /// An endpoint is not valid.
+    pub fn new(options: ConnectOptions) -> keystead_client::Result<Self> {
+        // A source that refuses connections is reported at once, and asked again anyway.
+        let options = ConnectOptions {
+            wait_for_server: false,
+            ..options
+        };
+        Ok(Self {
+            bulk: Client::lazy(options.clone())?,
+            control: Client::lazy(options)?,
+            started: OnceLock::new(),
+        })
+    }
+
+    /// Begins to feed the member, which must have this follower in its configuration.
+    ///
+    /// # Errors
+    /// The thread could not be started, or the follower was started before.
+    pub fn start(&self, standby: Standby) -> io::Result<Following> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let member = Arc::new(Member {
+            standby,
+            source: Source {
+                client: self.control.clone(),
+            },
+            progress: Mutex::new(Progress::new(Instant::now())),
+            wants_refresh: watch::Sender::new(false),
+        });
+        let started = self.started.set((member.clone(), runtime.handle().clone()));
+        started.map_err(|_| io::Error::other("the follower was started before"))?;
+        let feed = keystead_feed::Source::new(self.bulk.clone());
+        let (stop, stopped) = oneshot::channel();
+        let thread = std::thread::Builder::new().name("follower".to_owned());
+        thread.spawn(move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    () = monitor::run(&member) => {}
+                    () = follow::run(&member, &feed) => {}
+                    () = leases::run(&member) => {}
+                    _ = stopped => {}
+                }
+            });
+            // A snapshot file that is still being checked is not needed any more.
+            runtime.shutdown_background();
+        })?;
+        Ok(Following { _stop: stop })
+    }
+}
+
+impl standby::Follower for Follower {
+    fn report(&self) -> Report {
+        let report = self.started.get().map(|(member, _)| {
+            let (place, now) = (member.standby.place(), Instant::now());
+            let mut progress = member.progress.lock();
+            match place.role {
+                Role::Standby => progress.reach(place.revision),
+                _ if member.follows() => {}
+                _ => progress.forget(now),
+            }
+            progress.report(now, place.role == Role::Standby)
+        });
+        Report {
+            source: self.control.endpoints().to_vec(),
+            ..report.unwrap_or_default()
+        }
+    }
+
+    fn hand_over(&self) -> BoxFuture<'_, Result<HandedOver, String>> {
+        Box::pin(async {
+            let started = self.started.get().cloned();
+            let (member, runtime) =
+                started.ok_or("the member is starting; repeat the promotion")?;
+            let handed_over = runtime.spawn(async move { hand_over::run(&member).await });
+            let stopping = "the member is stopping; repeat the promotion, which may have stopped the source's writes";
+            let handed_over = handed_over.await.map_err(|_| stopping)?;
+            handed_over.map_err(|failure| failure.to_string())
+        })
+    }
+}

@@ -1,0 +1,73 @@
+//! What the follower's tasks share: the member, its source, and the rule for which source it may follow.
+
+use std::time::Duration;
+
+use keystead_proto::internal::Role;
+use keystead_server::standby::Standby;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::problem::Problem;
+use crate::progress::Progress;
+use crate::source::{Source, Status};
+
+/// How often a task that waits for the member's role or leadership looks again.
+const TICK: Duration = Duration::from_millis(100);
+
+/// A running member with `--standby-of`.
+pub(crate) struct Member {
+    pub(crate) standby: Standby,
+    pub(crate) source: Source,
+    pub(crate) progress: Mutex<Progress>,
+    /// A promotion sets it, and the leader's feed clears it when it has asked etcd again.
+    pub(crate) wants_refresh: watch::Sender<bool>,
+}
+
+impl Member {
+    /// Whether the cluster follows its source or waits for it. A primary with data never does.
+    pub(crate) fn follows(&self) -> bool {
+        let place = self.standby.place();
+        place.empty || place.role != Role::Primary
+    }
+
+    /// The status of the source, if the cluster may follow it.
+    pub(crate) async fn check_source(&self) -> Result<Status, Problem> {
+        let status = self.source.status().await?;
+        match (status.role, self.standby.place().role) {
+            // With the same role, the source may be this very cluster.
+            (Role::Standby | Role::Loading, _) | (Role::Demoted, Role::Demoted) => {
+                Err(Problem::NotPrimary)
+            }
+            _ => self.check_cluster(status.cluster_id).map(|()| status),
+        }
+    }
+
+    /// Fails unless the member's data, if it has any, came from the cluster with this id.
+    pub(crate) fn check_cluster(&self, found: u64) -> Result<(), Problem> {
+        let expected = self.standby.cluster_id();
+        match found == expected || self.standby.place().empty {
+            true => Ok(()),
+            false => Err(Problem::OtherCluster { expected, found }),
+        }
+    }
+}
+
+/// Runs `work` whenever `is_due` holds, and drops it when that ends.
+pub(crate) async fn whenever<F: Future<Output = ()>>(
+    is_due: impl Fn() -> bool,
+    work: impl Fn() -> F,
+) {
+    let until = async |wanted: bool| {
+        while is_due() != wanted {
+            sleep(TICK).await;
+        }
+    };
+    loop {
+        until(true).await;
+        tokio::select! {
+            () = work() => {}
+            () = until(false) => {}
+        }
+    }
+}

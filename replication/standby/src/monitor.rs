@@ -1,0 +1,59 @@
+//! Asks the source for its status, so that every member can report its lag and a wrong or missing source.
+
+use std::time::{Duration, Instant};
+
+use keystead_proto::internal::Role;
+use tokio::time::sleep;
+
+use crate::member::Member;
+use crate::problem::Problem;
+
+/// The pause between two questions. The lag is known only this precisely.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the future is dropped.
+pub(crate) async fn run(member: &Member) {
+    loop {
+        let follows = member.follows();
+        let problem = match follows {
+            true => ask_source(member).await,
+            false => ask_old_source(member).await,
+        };
+        // A promotion in between makes the answer meaningless.
+        if member.follows() == follows {
+            member.progress.lock().source.set(problem.as_ref());
+            sleep(INTERVAL).await;
+        }
+    }
+}
+
+async fn ask_source(member: &Member) -> Option<Problem> {
+    let (asked, revision) = (Instant::now(), member.standby.place().revision);
+    let status = match member.check_source().await {
+        Ok(status) => status,
+        Err(problem) => return Some(problem),
+    };
+    // An older revision proves nothing: the source's member lags, or the source was restored.
+    if status.revision >= revision {
+        let mut progress = member.progress.lock();
+        progress.observe(asked, status.revision);
+        progress.reach(member.standby.place().revision);
+    }
+    (status.role == Role::Demoted).then_some(Problem::SourceStopped)
+}
+
+/// The old source of a promoted cluster may be gone, but it must not serve clients.
+async fn ask_old_source(member: &Member) -> Option<Problem> {
+    member.progress.lock().forget(Instant::now());
+    if !member.standby.place().promoted {
+        return Some(Problem::OwnData);
+    }
+    let status = member.source.status().await.ok()?;
+    member.check_cluster(status.cluster_id).ok()?;
+    match status.role {
+        Role::Demoted if status.is_etcd => Some(Problem::EtcdRuns),
+        // A name or a proxy may have moved to this cluster.
+        Role::Primary if !status.follows_itself => Some(Problem::TwoPrimaries),
+        _ => None,
+    }
+}

@@ -1,0 +1,81 @@
+//! Why a standby does not advance, or what else its operator must know. `keystead standby status` shows these texts.
+
+use keystead_client::{Error, Kind};
+use keystead_feed::FeedError;
+use keystead_server::standby::StandbyError;
+
+/// A cause, and what to do about it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Problem {
+    #[error(
+        "cannot reach the source: {0}; check --standby-of and the certificates, or use `keystead standby promote --force` if \
+         the source is gone"
+    )]
+    Unreachable(Error),
+    #[error(
+        "the source refuses this member: {0}; --standby-user or --standby-cert must name a user with the role root"
+    )]
+    Refused(Error),
+    #[error(
+        "the source is not a primary; --standby-of must name the cluster that accepts writes, not this one or another standby"
+    )]
+    NotPrimary,
+    #[error(
+        "--standby-of names another cluster: its id is {found:x}, and the data here are those of {expected:x}; correct the \
+         flag, or start with empty data directories"
+    )]
+    OtherCluster { expected: u64, found: u64 },
+    #[error(
+        "the source was restored and has lost changes that this cluster has; use `keystead standby promote --force` to keep \
+         them, or start with empty data directories"
+    )]
+    Restored,
+    #[error(
+        "this cluster has data of its own, so it ignores --standby-of; start a standby with empty data directories"
+    )]
+    OwnData,
+    #[error(
+        "the source has stopped its writes; promote this cluster, or if another one has taken over, name that in --standby-of"
+    )]
+    SourceStopped,
+    #[error(
+        "this member has not caught up with the source for {0} s; the status of this cluster's leader may tell why"
+    )]
+    Stalled(u64),
+    #[error("the old etcd still runs, and its reads and watches are out of date; stop it")]
+    EtcdRuns,
+    #[error("the old source accepts writes too; stop it, or use `keystead standby demote` there")]
+    TwoPrimaries,
+    #[error(
+        "the data here differ from the source's at revision {0}; compare the source's members with `keystead endpoint \
+         hashkv --cluster`, then start the standby with empty data directories"
+    )]
+    HashDiffers(i64),
+    #[error("the source's answer is malformed: {0}")]
+    Malformed(#[from] prost::DecodeError),
+    #[error(transparent)]
+    Feed(FeedError),
+    #[error(transparent)]
+    Standby(#[from] StandbyError),
+}
+
+impl From<Error> for Problem {
+    fn from(error: Error) -> Self {
+        match error.kind {
+            Kind::Unauthenticated | Kind::PermissionDenied if !error.retryable => {
+                Self::Refused(error)
+            }
+            _ => Self::Unreachable(error),
+        }
+    }
+}
+
+impl From<FeedError> for Problem {
+    fn from(error: FeedError) -> Self {
+        match error {
+            FeedError::Unreachable(error) => Self::Unreachable(error),
+            FeedError::Refused(error) => Self::Refused(error),
+            error => Self::Feed(error),
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! How far a member is behind its source, and why. It does no I/O and reads no clock.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use keystead_server::standby::Report;
+use tracing::{info, warn};
+
+use crate::problem::Problem;
+
+/// How many of the source's revisions are remembered with their times. With more, the lag is overstated for a while.
+const MAX_SAMPLES: usize = 4096;
+/// A lag from which a standby has a problem, even if no cause is known.
+const STALLED: Duration = Duration::from_secs(30);
+
+/// What the monitor and the leader's feed have found.
+pub(crate) struct Progress {
+    /// The revisions of the source that this member lacks, each with the last time at which it was the newest.
+    samples: VecDeque<(Instant, i64)>,
+    source_revision: i64,
+    caught_up_at: Option<Instant>,
+    began: Instant,
+    /// What is wrong with the source.
+    pub(crate) source: Finding,
+    /// Why the leader does not apply the source's changes.
+    pub(crate) feed: Finding,
+}
+
+/// A problem that is logged when it begins and when it ends.
+#[derive(Default)]
+pub(crate) struct Finding(Option<String>);
+
+impl Progress {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            samples: VecDeque::new(),
+            source_revision: 0,
+            caught_up_at: None,
+            began: now,
+            source: Finding::default(),
+            feed: Finding::default(),
+        }
+    }
+
+    /// Forgets the source's revisions, because the cluster is a primary.
+    pub(crate) fn forget(&mut self, now: Instant) {
+        self.samples.clear();
+        (self.source_revision, self.caught_up_at, self.began) = (0, None, now);
+    }
+
+    /// Notes that the source had `revision` at the time `at`.
+    pub(crate) fn observe(&mut self, at: Instant, revision: i64) {
+        self.source_revision = self.source_revision.max(revision);
+        let is_full = self.samples.len() >= MAX_SAMPLES;
+        match self.samples.back_mut() {
+            Some(last) if revision < last.1 => {}
+            Some(last) if revision == last.1 || is_full => *last = (last.0.max(at), revision),
+            _ => self.samples.push_back((at, revision)),
+        }
+    }
+
+    /// Notes that this member has `revision`.
+    pub(crate) fn reach(&mut self, revision: i64) {
+        while let Some(&(at, _)) = self.samples.front().filter(|first| first.1 <= revision) {
+            self.caught_up_at = self.caught_up_at.max(Some(at));
+            self.samples.pop_front();
+        }
+    }
+
+    /// The report, without the endpoints. Only a standby that has loaded its snapshot `may_stall`.
+    pub(crate) fn report(&self, now: Instant, may_stall: bool) -> Report {
+        let behind = now.duration_since(self.caught_up_at.unwrap_or(self.began));
+        let is_stalled = may_stall && behind >= STALLED;
+        let stalled = is_stalled.then(|| Problem::Stalled(behind.as_secs()).to_string());
+        let known = self.source.0.as_ref().or(self.feed.0.as_ref());
+        Report {
+            source: Vec::new(),
+            source_revision: self.source_revision,
+            lag: self.caught_up_at.map(|_| behind),
+            problem: known.cloned().or(stalled),
+        }
+    }
+}
+
+impl Finding {
+    pub(crate) fn set(&mut self, problem: Option<&Problem>) {
+        let text = problem.map(ToString::to_string);
+        match (&self.0, &text) {
+            (Some(problem), None) => {
+                info!(problem, "a problem with the standby's source has ended")
+            }
+            (old, Some(problem)) if *old != text => {
+                warn!(problem, "the standby has a problem with its source")
+            }
+            _ => {}
+        }
+        self.0 = text;
+    }
+
+    pub(crate) fn text(&self) -> Option<&str> {
+        self.0.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_is_the_time_since_the_source_last_had_nothing_newer() {
+        let begin = Instant::now();
+        let at = |secs| begin + Duration::from_secs(secs);
+        let mut progress = Progress::new(begin);
+        for (secs, revision) in [(1, 10), (2, 10), (3, 20), (4, 15), (5, 30)] {
+            progress.observe(at(secs), revision);
+        }
+        for (revision, lag_secs) in [(9, None), (10, Some(4)), (19, Some(4)), (30, Some(1))] {
+            progress.reach(revision);
+            let report = progress.report(at(6), true);
+            assert_eq!(report.lag, lag_secs.map(Duration::from_secs), "{revision}");
+            assert_eq!((report.source_revision, report.problem), (30, None));
+        }
+        assert!(progress.report(at(35), true).problem.is_some());
+        assert_eq!(progress.report(at(35), false).problem, None);
+    }
+}
