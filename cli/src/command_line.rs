@@ -34,6 +34,7 @@ use crate::commands::resolve::ResolveCommand;
 use crate::commands::role::Role;
 use crate::commands::services::Services;
 use crate::commands::snapshot::Snapshot;
+use crate::commands::standby::Standby;
 use crate::commands::txn::Txn;
 use crate::commands::ui::Ui;
 use crate::commands::user::User;
@@ -83,6 +84,8 @@ enum Command {
     MoveLeader(MoveLeader),
     #[command(subcommand)]
     Snapshot(Snapshot),
+    #[command(subcommand)]
+    Standby(Standby),
     MakeMirror(MakeMirror),
     Defrag(Defrag),
     Hashkv(Hashkv),
@@ -178,6 +181,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,
         Command::MoveLeader(move_leader) => move_leader.run(context).await,
+        Command::Standby(standby) => standby.run(context).await,
         Command::MakeMirror(make_mirror) => make_mirror.run(context).await,
         Command::Downgrade(downgrade) => downgrade.run(context).await,
         Command::Alarm(alarm) => alarm.run(context).await,

@@ -26,6 +26,7 @@ pub mod resolve;
 pub mod role;
 pub mod services;
 pub mod snapshot;
+pub mod standby;
 pub mod txn;
 pub mod ui;
 pub mod user;

@@ -8,6 +8,7 @@ use keystead_client::{
     Header, JobStatus, Leases, LockQueue, Members, PutResult, RangeResult, Role, Roles, Service,
     Status, TimeToLive, TxnResult, User, Users,
 };
+use keystead_proto::replication::{DemoteResponse, PromoteResponse, StatusResponse};
 use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
 
@@ -140,6 +141,12 @@ pub enum Answer<'a> {
     Service(&'a Service),
     /// The result of `services`.
     Services(&'a [Service]),
+    /// The result of `standby status`.
+    Standby(&'a StatusResponse),
+    /// The result of `standby promote`.
+    Promoted(&'a PromoteResponse),
+    /// The result of `standby demote`.
+    Demoted(&'a DemoteResponse),
 }
 
 /// A message of a watch.

@@ -186,6 +186,9 @@ pub(super) fn write(
         | Answer::Locks(_)
         | Answer::Jobs(_)
         | Answer::Endpoints(_)
+        | Answer::Standby(_)
+        | Answer::Promoted(_)
+        | Answer::Demoted(_)
         | Answer::Service(_)
         | Answer::Services(_) => {
             return Ok(Written::Unsupported);

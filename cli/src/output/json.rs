@@ -13,7 +13,7 @@ use keystead_client::{
 use serde::Serialize;
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, coordination, registry};
+use super::{Printer, Written, coordination, registry, standby};
 use crate::go_format::duration;
 
 pub(super) fn write(
@@ -130,6 +130,9 @@ pub(super) fn write(
         Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
         Answer::Service(service) => registry::entries_json(service),
         Answer::Services(services) => registry::services_json(services, printer.hex),
+        Answer::Standby(status) => standby::status_json(status),
+        Answer::Promoted(promoted) => standby::promoted_json(promoted),
+        Answer::Demoted(demoted) => standby::demoted_json(demoted),
     };
     writeln!(out, "{}", as_go_escapes(&text))?;
     Ok(Written::Yes)

@@ -12,6 +12,7 @@ mod member_tables;
 mod protobuf;
 mod registry;
 mod simple;
+mod standby;
 mod table;
 
 use std::io::{self, IsTerminal, Write};

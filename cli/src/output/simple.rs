@@ -11,7 +11,7 @@ use keystead_client::{
 };
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, coordination, member_tables, registry, table};
+use super::{Printer, Written, coordination, member_tables, registry, standby, table};
 use crate::go_format::{duration, hex, quote};
 use crate::terminal::{Output, escape};
 
@@ -91,6 +91,9 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
         Answer::Service(service) => registry::entry_lines(out, service)?,
         Answer::Services(services) => registry::service_lines(out, services, printer.hex)?,
+        Answer::Standby(status) => standby::status_lines(out, status)?,
+        Answer::Promoted(promoted) => standby::promoted_lines(out, promoted)?,
+        Answer::Demoted(demoted) => standby::demoted_line(out, demoted)?,
         Answer::LeaderMoved { from, to, .. } => {
             writeln!(out, "Leadership transferred from {from:x} to {to:x}")?
         }

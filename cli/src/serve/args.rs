@@ -142,6 +142,7 @@ fn read_variables(
             continue;
         };
         if matches.contains_id(name) {
+            let text = if given::is_secret(name) { "..." } else { &text };
             return Err(Refusal::Invalid(format!(
                 "conflicting environment variable \"{variable}\" is shadowed by corresponding command-line flag \
                  (either unset environment variable or disable flag): {variable}={text}"

@@ -47,6 +47,7 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
         flags::auth::warnings(given, config),
         flags::keystead::warnings(given, config),
         flags::clustering::warnings(given, config),
+        flags::standby::warnings(given),
     ]
     .concat()
 }

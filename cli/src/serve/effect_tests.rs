@@ -9,7 +9,7 @@ use super::value::Kind;
 use super::{config, value};
 
 /// Sets of other flags, which some flags need and others cannot be used with.
-const CONTEXTS: [&str; 7] = [
+const CONTEXTS: [&str; 9] = [
     "",
     "cert-file=a key-file=a peer-cert-file=a peer-key-file=a",
     "cert-file=a key-file=a peer-cert-file=a peer-key-file=a peer-client-cert-file=a peer-client-key-file=a \
@@ -20,6 +20,8 @@ const CONTEXTS: [&str; 7] = [
      discovery-insecure-transport=false",
     "feature-gates=CompactHashCheck=true,LeaseCheckpoint=true enable-distributed-tracing=true \
      enable-log-rotation=true auto-compaction-retention=1 advertise-client-urls=http://a:1",
+    "standby-of=a:1",
+    "standby-of=a:1 standby-cert=a standby-key=a standby-user=a standby-password=a",
 ];
 
 /// Flags that are accepted for etcd's sake and always cause a warning.
@@ -41,7 +43,7 @@ fn other_value(flag: &Flag) -> String {
         ("auto-compaction-retention", _) => "7",
         ("bcrypt-cost" | "heartbeat-interval", _) => "7",
         ("cipher-suites", _) => "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
-        ("discovery-endpoints" | "discovery-user", _) => "b:7",
+        ("discovery-endpoints" | "discovery-user" | "standby-of", _) => "b:7",
         ("feature-gates", _) => "InitialCorruptCheck=true",
         ("initial-cluster-state", _) => "existing",
         ("metrics", _) => "extensive",
@@ -68,7 +70,12 @@ fn outcome(settings: &str) -> Result<(String, String), Refusal> {
     }
     let config = config::build(&given, "keystead")?;
     let log = flags::logging::log(&given, &Log::default())?;
-    let started = format!("{config:?} {log:?} {}", given.switch(STOP_WITH_STDIN)?);
+    let source = flags::standby::source(&given)?;
+    // `Debug` hides the password.
+    let credentials = source.as_ref().and_then(|it| it.credentials.as_ref());
+    let password = credentials.map(|it| &it.password);
+    let stops = given.switch(STOP_WITH_STDIN)?;
+    let started = format!("{config:?} {log:?} {source:?} {password:?} {stops}");
     Ok((started, config::warnings(&given, &config).join("\n")))
 }
 

@@ -11,7 +11,7 @@ use std::io::Read;
 use serde_json::{Map, Number, Value};
 
 use crate::serve::flags::{CONFIG_FILE, TABLE, VERSION};
-use crate::serve::given::{Given, Origin, Refusal};
+use crate::serve::given::{Given, Origin, Refusal, is_secret};
 use crate::serve::value::Kind;
 use crate::serve::yaml;
 
@@ -199,8 +199,10 @@ fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), R
         }
         Some(kind) if is_default(kind, name, value) => return Ok(()),
         Some(kind) => {
+            let hidden = is_secret(name).then(|| Value::from("..."));
+            let shown = hidden.as_ref().unwrap_or(value);
             let text =
-                as_flag(kind, value).ok_or_else(|| unfit(key, value, expected_type(kind)))?;
+                as_flag(kind, value).ok_or_else(|| unfit(key, shown, expected_type(kind)))?;
             (kind, text)
         }
     };

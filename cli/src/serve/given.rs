@@ -210,6 +210,11 @@ pub fn check(name: &str, kind: Kind, text: &str, origin: Origin) -> Result<(), R
     value::check(kind, text).map_err(|why| unreadable(name, kind, text, origin, &why))
 }
 
+/// Whether the value of a flag may contain a password, so that no message may show it.
+pub fn is_secret(name: &str) -> bool {
+    name.ends_with("password") || name.ends_with("-user")
+}
+
 /// Returns the name of a flag's environment variable.
 pub fn variable(name: &str) -> String {
     format!("ETCD_{}", name.to_uppercase().replace('-', "_"))

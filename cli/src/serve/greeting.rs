@@ -26,6 +26,8 @@ pub struct Greeting {
     data_dir: PathBuf,
     /// Whether the member may have to wait for others before it serves clients.
     has_peers: bool,
+    /// Whether the member has a source, so that it may refuse writes.
+    has_source: bool,
     /// How each address for clients is encrypted, in their order.
     encryption: Vec<Encryption>,
     /// The options with which a client connects over TLS.
@@ -73,6 +75,7 @@ impl Greeting {
             name: config.name.clone(),
             data_dir: absolute(&config.data_dir),
             has_peers: others.count() > 0 || config.discovery.is_some(),
+            has_source: config.follower.is_some(),
             encryption: encryption.map(|listen| listen.encryption).collect(),
             tls_options: config
                 .client_tls
@@ -105,8 +108,12 @@ impl Greeting {
             true => " Warnings appear here, and with --log-level=info the whole log.",
             false => "",
         };
+        let example = match self.has_source {
+            true => "standby status",
+            false => "put greeting hello",
+        };
         format!(
-            "Member {} serves clients at {}\nIts data are in {}\nTry it from another terminal: {} put greeting hello\n{}Ctrl-C stops it.{log}",
+            "Member {} serves clients at {}\nIts data are in {}\nTry it from another terminal: {} {example}\n{}Ctrl-C stops it.{log}",
             self.name,
             urls.join(" and "),
             self.data_dir.display(),

@@ -21,10 +21,12 @@ mod yaml;
 
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 
 use keystead_server::{Config, RunningMember, StartError};
+use keystead_standby::Follower;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use tokio::sync::watch;
@@ -65,6 +67,8 @@ pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitC
 /// The member to start.
 struct Start {
     config: Config,
+    /// Feeds the member if it has `--standby-of`.
+    follower: Option<Arc<Follower>>,
     /// Whether the member stops when the standard input ends.
     stops_with_stdin: bool,
     /// What to tell the person at the terminal, if there is one.
@@ -78,12 +82,19 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
     } else {
         "keystead"
     };
-    let config = config::build(given, suffix)?;
+    let mut config = config::build(given, suffix)?;
+    let follower = flags::standby::source(given)?
+        .map(Follower::new)
+        .transpose();
+    let follower = follower.map_err(|error| format!("--standby-of: {error}"))?;
+    let follower = follower.map(Arc::new);
+    config.follower = follower.clone().map(|follower| follower as _);
     let greeting = Greeting::of(program, given, &config, io::stderr().is_terminal());
     let quiets_log = greeting.as_ref().is_some_and(|it| it.quiets_log);
     let start = Start {
         greeting,
         config,
+        follower,
         stops_with_stdin: given.switch(STOP_WITH_STDIN)?,
     };
     let mut usual = Log::default();
@@ -188,6 +199,15 @@ fn run(start: Start) -> ExitCode {
             };
         }
     };
+    let following = start.follower.map(|it| it.start(member.standby()));
+    let following = match following.transpose() {
+        Ok(following) => following,
+        Err(error) => {
+            error!(%error, "could not begin to follow the source");
+            member.shutdown();
+            return ExitCode::from(1);
+        }
+    };
     let clients: Vec<_> = member
         .client_addresses()
         .iter()
@@ -219,6 +239,7 @@ fn run(start: Start) -> ExitCode {
             "the member has been permanently removed from the cluster: its data directory must not be used again"
         ),
     }
+    drop(following);
     member.shutdown();
     info!("stopped");
     match ending {

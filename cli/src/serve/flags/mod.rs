@@ -15,6 +15,7 @@ pub mod member;
 mod missing;
 pub mod monitoring;
 mod no_effect;
+pub mod standby;
 pub mod tls;
 
 use crate::serve::flag::{Group, Table};
@@ -60,6 +61,10 @@ pub const TABLE: Table = Table(&[
     Group {
         heading: "Keystead's own",
         lists: &[keystead::FLAGS],
+    },
+    Group {
+        heading: "Standby",
+        lists: &[standby::FLAGS],
     },
     Group {
         heading: "Only in etcd",

@@ -1,0 +1,128 @@
+//! `standby`: shows how far a standby is behind its source, and changes which of the two clusters serves clients.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use keystead_client::bytes::Bytes;
+use keystead_client::relay::Relay;
+use keystead_client::{CallOptions, Client, Error, Kind, Outcome};
+use keystead_proto::replication::{DemoteRequest, PromoteRequest, StatusRequest, StatusResponse};
+use prost::Message;
+
+use crate::command_error::{CommandError, Exit, Result};
+use crate::context::Context;
+use crate::output::answer::Answer;
+
+const STATUS: &str = "/keystead.replication.Replication/Status";
+const PROMOTE: &str = "/keystead.replication.Replication/Promote";
+const DEMOTE: &str = "/keystead.replication.Replication/Demote";
+
+/// The default time limit of a promotion. It exceeds the member's own limits, so that the member's error arrives first.
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// Shows the lag of a standby, and lets it take over from its source
+#[derive(Subcommand)]
+#[command(after_help = "\
+`keystead serve --standby-of URLS` starts a standby.
+
+Example: keystead standby status")]
+pub enum Standby {
+    /// Shows the cluster's role and its lag. Fails if there is a problem
+    #[command(after_help = "Example: keystead standby status -w json")]
+    Status,
+    /// Stops the source's writes, waits for its last change, and makes the standby accept writes
+    #[command(after_help = "\
+The command is safe to repeat, and waits up to 15 minutes unless --command-timeout is given.
+
+Example: keystead --endpoints 10.0.1.1:2379 standby promote")]
+    Promote {
+        /// Do not contact the source, which must be gone. Its last writes may be lost
+        #[arg(long)]
+        force: bool,
+        /// With --force: add this to the revision, and compact all earlier ones. It must exceed the number of lost writes
+        #[arg(
+            long,
+            value_name = "N",
+            default_value_t = 1_000_000_000,
+            requires = "force"
+        )]
+        bump_revision: u64,
+    },
+    /// Makes the cluster refuse all reads and writes, so that another one can take over
+    #[command(after_help = "\
+If no other cluster has taken over, `keystead standby promote --force --bump-revision 0` undoes it.
+
+Example: keystead --endpoints 10.0.0.1:2379 standby demote")]
+    Demote,
+}
+
+impl Standby {
+    pub async fn run(self, context: Context) -> Result<()> {
+        match self {
+            Standby::Status => {
+                // A member without a leader can tell its status too.
+                let client = context.client.with_options(CallOptions {
+                    requires_leader: false,
+                    ..context.client.call_options()
+                });
+                let status = status(&client).await?;
+                context.print(&Answer::Standby(&status))?;
+                match status.problem.is_empty() {
+                    true => Ok(()),
+                    false => Err(CommandError::already_reported()),
+                }
+            }
+            Standby::Promote {
+                force,
+                bump_revision,
+            } => {
+                // A cluster that cannot be reached or has no leader fails here, within the usual time limit.
+                status(&context.client).await?;
+                let request = PromoteRequest {
+                    force,
+                    bump_revision: if force { bump_revision } else { 0 },
+                };
+                let limit = context.explicit_timeout.unwrap_or(PROMOTION_TIMEOUT);
+                let promoted =
+                    change(&context.client.with_deadline(limit), PROMOTE, request).await?;
+                context.print(&Answer::Promoted(&promoted))
+            }
+            Standby::Demote => {
+                let demoted = change(&context.client, DEMOTE, DemoteRequest {}).await?;
+                context.print(&Answer::Demoted(&demoted))
+            }
+        }
+    }
+}
+
+async fn status(client: &Client) -> Result<StatusResponse> {
+    let request = StatusRequest {}.encode_to_vec();
+    decode(Relay::new(client, None).read(STATUS, &request).await)
+}
+
+async fn change<A: Message + Default>(
+    client: &Client,
+    method: &'static str,
+    request: impl Message,
+) -> Result<A> {
+    let request = request.encode_to_vec();
+    decode(Relay::new(client, None).write(method, &request).await)
+}
+
+fn decode<A: Message + Default>(answer: Result<Bytes, Error>) -> Result<A> {
+    let failed = |message: String| CommandError::new(Exit::Error, message);
+    match answer {
+        Ok(answer) => A::decode(answer).map_err(|error| failed(error.to_string())),
+        Err(error) if error.kind == Kind::Unimplemented => Err(failed(format!(
+            "{} is etcd or an older Keystead: --endpoints must name a cluster that can be a standby",
+            error.endpoint
+        ))),
+        Err(error) if error.outcome == Outcome::Unknown && error.kind != Kind::PermissionDenied => {
+            Err(failed(format!(
+                "{}; the change may still happen, and the command is safe to repeat",
+                error.message
+            )))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
