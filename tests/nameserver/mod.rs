@@ -3,7 +3,7 @@
 mod dig;
 mod haproxy;
 mod outages;
-mod process;
+pub mod process;
 mod prometheus;
 mod records;
 mod start;

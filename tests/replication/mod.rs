@@ -1,3 +1,4 @@
 //! Backups and standbys.
 
 mod feed;
+mod standby;

@@ -3,13 +3,14 @@
 //
 //	concurrency -- ./keystead serve --data-dir DIR --listen-client-urls URL ...
 //
-// It prints a line for each passed check and exits with 1 after the first failure. Four other modes use a running server,
+// It prints a line for each passed check and exits with 1 after the first failure. Five other modes use a running server,
 // together with clients in other languages:
 //
 //	concurrency -endpoint URL -contend lock -workers 3 -rounds 20    uses the same lock, election or queue
 //	concurrency -endpoint URL -register SERVICE                      registers a service endpoint and finds the other client's
 //	concurrency -endpoint URL -resolve SERVICE                       prints the addresses that gRPC's resolver finds
 //	concurrency -endpoint URL -guard                                 writes under a lock until stdin is closed
+//	concurrency -endpoint URL,URL -move                              writes, watches and holds a lock while a standby takes over
 package main
 
 import (
@@ -39,6 +40,7 @@ var (
 	followed  = flag.String("resolve", "", "the service whose addresses to print")
 	workers   = flag.Int("workers", 3, "the number of concurrent workers")
 	guarded   = flag.Bool("guard", false, "write under a lock until stdin is closed")
+	moved     = flag.Bool("move", false, "write, watch and hold a lock until stdin is closed")
 	rounds    = flag.Int("rounds", 20, "the number of rounds per worker")
 )
 
@@ -47,6 +49,12 @@ func main() {
 	flag.Parse()
 	if *contended != "" {
 		if err := contend(*contended, *workers, *rounds); err != nil {
+			log.Fatalf("FAIL %v", err)
+		}
+		return
+	}
+	if *moved {
+		if err := move(); err != nil {
 			log.Fatalf("FAIL %v", err)
 		}
 		return

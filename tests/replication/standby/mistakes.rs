@@ -1,0 +1,123 @@
+//! Sources that a standby must not follow, and flags that are wrong. The standby keeps its data and says what to do.
+
+use std::process::Command;
+
+use keystead_tests::{Kind, Server, keystead, output_of};
+
+use super::site::{Site, put};
+
+#[tokio::test]
+async fn a_standby_follows_neither_itself_nor_another_cluster() {
+    let (source, other) = (Site::keystead(1).await, Site::keystead(1).await);
+    let standby = Site::prepare(Kind::Keystead, 1, &[]).await;
+    let mut standby = standby.expect("only etcd may be missing");
+    let itself = standby.endpoints();
+    standby.follow(&itself);
+    standby.reports("is not a primary").await;
+
+    let revision = put(&source.client(), "k", "source").await;
+    standby.follow(&source.endpoints());
+    standby.reached(revision).await;
+    for _ in 0..3 {
+        put(&other.client(), "k", "other").await;
+    }
+    for (wrong, problem) in [
+        (itself, "is not a primary"),
+        (other.endpoints(), "another cluster"),
+    ] {
+        standby.follow(&wrong);
+        assert_eq!(standby.reports(problem).await["revision"], revision);
+        assert_eq!(standby.command(0, &["status"]).await.status.code(), Some(1));
+        let refused = standby.command(0, &["promote"]).await;
+        assert!(
+            String::from_utf8_lossy(&refused.stderr).contains(problem),
+            "{refused:?}"
+        );
+    }
+    // The refused promotion has not stopped the other cluster.
+    put(&other.client(), "k", "still primary").await;
+}
+
+#[tokio::test]
+async fn a_cluster_with_data_of_its_own_does_not_become_a_standby() {
+    let (source, mut used) = (Site::keystead(1).await, Site::keystead(1).await);
+    put(&used.client(), "k", "own").await;
+    used.follow(&source.endpoints());
+    assert_eq!(used.reports("has data of its own").await["role"], "primary");
+    put(&used.client(), "k", "still own").await;
+}
+
+#[tokio::test]
+async fn a_standby_keeps_the_writes_that_its_restored_source_has_lost() {
+    for kind in [Kind::Keystead, Kind::Etcd] {
+        let Some(mut source) = Site::primary(kind, 1, &[]).await else {
+            continue;
+        };
+        let mut standby = source.standby(1).await;
+        let client = source.client();
+        put(&client, "k", "saved").await;
+        let file = source.cluster.member(0).directory().join("old.db");
+        let mut save = Command::new(keystead());
+        save.args(["snapshot", "save", "--endpoints", &source.endpoints()]);
+        assert!(output_of(save.arg(&file)).status.success());
+        let revision = put(&client, "k", "lost").await;
+        standby.reached(revision).await;
+
+        standby.kill();
+        source.kill();
+        let server = source.cluster.member(0);
+        server.wipe();
+        let program = match kind {
+            Kind::Keystead => keystead(),
+            Kind::Etcd => keystead_tests::oracle("etcdutl").expect("it is built with etcd"),
+        };
+        let mut restore = Command::new(program);
+        restore.args(["snapshot", "restore"]).arg(&file);
+        for flag in [
+            "--name",
+            "--data-dir",
+            "--initial-cluster",
+            "--initial-advertise-peer-urls",
+        ] {
+            restore.args([flag, server.flag(flag)]);
+        }
+        assert!(output_of(&mut restore).status.success());
+        server.restart().await;
+        // The restored source has the same cluster id, and passes the standby's revision with other writes.
+        for _ in 0..3 {
+            put(&client, "other", "new").await;
+        }
+        standby.launch();
+        assert_eq!(standby.reports("restore").await["revision"], revision);
+    }
+}
+
+#[test]
+fn wrong_flags_are_named_and_no_message_shows_the_password() {
+    for (flags, message) in [
+        (&["--standby-user=root"][..], "--standby-password"),
+        (&["--standby-cert=a"], "--standby-key"),
+        (
+            &["--standby-of=http://root:secret@127.0.0.1:1"],
+            "--standby-user",
+        ),
+        (&["--standby-of=ftp://127.0.0.1:1"], "--standby-of"),
+        (&["--standby-password=secret"], "ETCD_STANDBY_PASSWORD"),
+    ] {
+        let flags = [&["--standby-of=127.0.0.1:1"], flags].concat();
+        let server =
+            Server::prepare(Kind::Keystead, &flags, &[]).expect("only etcd may be missing");
+        let words = server.command_line();
+        let mut command = Command::new(&words[0]);
+        if message.starts_with("ETCD_") {
+            command.env(message, "secret");
+        }
+        let refused = output_of(command.args(&words[1..]));
+        let printed = String::from_utf8_lossy(&refused.stderr);
+        assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+        assert!(
+            printed.contains(message) && !printed.contains("secret"),
+            "{printed}"
+        );
+    }
+}

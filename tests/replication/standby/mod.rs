@@ -1,0 +1,10 @@
+//! Standbys that follow Keystead and etcd, and take over from them.
+
+mod faults;
+mod kubernetes;
+mod mistakes;
+mod moves;
+mod proxy;
+mod site;
+mod takeover;
+mod workload;

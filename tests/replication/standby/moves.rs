@@ -1,0 +1,188 @@
+//! A standby takes over from a cluster with users and TLS while clients write, watch and hold locks. With `--nocapture`,
+//! the tests print how long the writes paused.
+
+use std::time::Instant;
+
+use keystead_client::{Client, KeyRange, Permission};
+use keystead_tests::{Authority, Kind, is_long, skip};
+use tempfile::TempDir;
+
+use super::proxy::Proxy;
+use super::site::{Access, Site, put};
+use super::workload::Workload;
+
+const ROOT_PASSWORD: &str = "not-for-the-log";
+
+/// How clients prove who they are.
+#[derive(Clone, Copy, PartialEq)]
+enum Login {
+    Certificate,
+    /// A password, for a token that only one cluster knows.
+    SimpleToken,
+    /// A password, for a token that both clusters sign with the same key.
+    SignedToken,
+}
+
+/// How clients find the new cluster.
+#[derive(Clone, Copy, PartialEq)]
+enum Route {
+    BothClusters,
+    Proxy,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_that_name_both_clusters_move_from_etcd() {
+    move_clients(Kind::Etcd, 3, Login::Certificate, Route::BothClusters).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_with_passwords_move_from_etcd_with_a_proxy() {
+    let members = if is_long() { 3 } else { 1 };
+    move_clients(Kind::Etcd, members, Login::SimpleToken, Route::Proxy).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_with_signed_tokens_may_name_both_clusters() {
+    if !is_long() {
+        return skip("only the long run has time for it");
+    }
+    for kind in [Kind::Etcd, Kind::Keystead] {
+        move_clients(kind, 3, Login::SignedToken, Route::BothClusters).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_leave_a_demoted_keystead_that_keeps_running() {
+    move_clients(Kind::Keystead, 1, Login::Certificate, Route::BothClusters).await;
+}
+
+async fn move_clients(kind: Kind, members: usize, login: Login, route: Route) {
+    let security = Security::new(login);
+    let Some(mut source) = security.site(kind, members).await else {
+        return;
+    };
+    source.launch();
+    // Every start raises the Raft term. The standby's lower one must not look like a restore.
+    for _ in 0..2 {
+        put(&source.client(), "started", "").await;
+        source.launch();
+    }
+    let revision = put(&source.client(), "started", "").await;
+    add_users(&source.client()).await;
+    let standby = security.site(Kind::Keystead, members).await;
+    let mut standby = standby.expect("only etcd may be missing");
+    security.log_in(&mut standby);
+    standby.follow(&source.endpoints());
+    standby.reached(revision).await;
+
+    let proxy = Proxy::before(source.cluster.member(0).address()).await;
+    let endpoints = match route {
+        Route::BothClusters => format!("{},{}", source.endpoints(), standby.endpoints()),
+        Route::Proxy => format!("https://{}", proxy.address),
+    };
+    let Some(workload) = Workload::start(&endpoints, &security.access("app", "pw")).await else {
+        return;
+    };
+    workload.advance().await;
+
+    let begin = Instant::now();
+    let promoted = standby.succeed(members - 1, &["promote"]).await;
+    println!("the promotion took {:?}", begin.elapsed());
+    assert_eq!(promoted["source_alarmed"], kind == Kind::Etcd);
+    match route {
+        Route::Proxy => proxy.move_to(standby.cluster.member(0).address()),
+        Route::BothClusters if kind == Kind::Etcd => source.kill(),
+        Route::BothClusters => {}
+    }
+    workload.advance().await;
+    workload.stop_and_check().await;
+    assert!(!standby.log().contains(ROOT_PASSWORD));
+}
+
+async fn add_users(client: &Client) {
+    for (name, password) in [("root", ROOT_PASSWORD), ("app", "pw")] {
+        client.add_user(name, password).await.expect("a user");
+        client.add_role(name).await.expect("a role");
+        client.grant_role(name, name).await.expect("granted");
+    }
+    let permission = Permission {
+        access: keystead_client::Access::ReadWrite,
+        keys: KeyRange::prefix("move/"),
+    };
+    let granted = client.grant_permission("app", permission).await;
+    granted.expect("granted");
+    client.enable_auth().await.expect("enabled");
+}
+
+/// The certificates and flags that both clusters share.
+struct Security {
+    _directory: TempDir,
+    authority: Authority,
+    login: Login,
+    flags: Vec<String>,
+    root: Access,
+}
+
+impl Security {
+    fn new(login: Login) -> Security {
+        let directory = tempfile::tempdir().expect("a directory");
+        let authority = Authority::new(directory.path(), "ca");
+        let server = authority.issue("server");
+        let mut flags = vec![
+            format!("--cert-file={}", server.certificate),
+            format!("--key-file={}", server.key),
+        ];
+        match login {
+            Login::Certificate => flags.extend([
+                format!("--trusted-ca-file={}", authority.ca),
+                "--client-cert-auth".to_owned(),
+            ]),
+            Login::SimpleToken => {}
+            Login::SignedToken => flags.push(format!(
+                "--auth-token=jwt,sign-method=HS256,priv-key={}",
+                authority.issue("tokens").key
+            )),
+        }
+        let mut security = Security {
+            _directory: directory,
+            authority,
+            login,
+            flags,
+            root: Access::new(),
+        };
+        security.root = security.access("root", ROOT_PASSWORD);
+        security
+    }
+
+    fn access(&self, user: &str, password: &str) -> Access {
+        let mut access = vec![("ETCDCTL_CACERT", self.authority.ca.clone())];
+        if self.login == Login::Certificate {
+            let issued = self.authority.issue(user);
+            access.extend([
+                ("ETCDCTL_CERT", issued.certificate),
+                ("ETCDCTL_KEY", issued.key),
+            ]);
+        } else {
+            access.push(("ETCDCTL_USER", format!("{user}:{password}")));
+        }
+        access
+    }
+
+    async fn site(&self, kind: Kind, members: usize) -> Option<Site> {
+        let flags = Vec::from_iter(self.flags.iter().map(String::as_str));
+        let mut site = Site::prepare(kind, members, &flags).await?;
+        (0..members).for_each(|member| site.cluster.member(member).listen_encrypted());
+        site.access.clone_from(&self.root);
+        Some(site)
+    }
+
+    /// Gives a standby root's access to its source. The flags are named like etcdctl's variables.
+    fn log_in(&self, standby: &mut Site) {
+        for (variable, value) in &self.root {
+            let flag = variable.replace("ETCDCTL_", "--standby-").to_lowercase();
+            for member in 0..standby.cluster.size() {
+                standby.cluster.member(member).set_flag(&flag, value);
+            }
+        }
+    }
+}
