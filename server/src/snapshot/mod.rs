@@ -4,6 +4,7 @@
 //! save     store ─► buckets ─► bolt ─► the RPC Maintenance.Snapshot
 //! restore  file ─► bolt ─► buckets ─► a new data directory     `keystead snapshot restore`
 //! adopt    the same, in place, for what etcdutl has restored    a start
+//! replay   file ─► a temporary store ◄─ records; then save      `keystead backup restore`
 //! status   file ─► bolt ─► buckets ─► counts and a hash        `keystead snapshot status`
 //! cut      file ─► bolt ─► buckets ─► where its history ends   backups and standbys
 //! compare  file ─► bolt ─► buckets ─► what a store lacks        a standby, through `difference`
@@ -18,6 +19,7 @@ mod difference;
 mod etcd_log;
 mod progress;
 mod replaced;
+mod replay;
 mod restore;
 mod save;
 mod source;
@@ -27,7 +29,8 @@ pub(crate) use adopt::adopt;
 pub use cut::{FileCut, cut};
 pub(crate) use difference::{Difference, DifferenceError};
 pub use progress::Progress;
-pub use restore::{Restore, RestoreError, Restored, restore};
+pub use replay::{Contents, Replay, ReplayError};
+pub use restore::{Restore, RestoreError, Restored, check_member, restore};
 pub(crate) use save::{Snapshot, build};
 pub use source::{FileError, FileProblem};
 pub use status::{FileStatus, status};

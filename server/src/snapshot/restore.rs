@@ -118,6 +118,18 @@ pub fn restore(
     Ok(restored)
 }
 
+/// Checks that the member that `config` describes can be restored, before long work on its file. Changes nothing.
+///
+/// # Errors
+/// Those of [`restore`] that do not concern the file.
+pub fn check_member(config: &Config) -> Result<(), RestoreError> {
+    let (_never, interrupted) = tokio::sync::watch::channel(false);
+    let founding = bootstrap::plan(&config.bootstrap(), &interrupted)?;
+    check_log_dir(config)?;
+    RestoredDir::begin(&config.data_dir, founding.identity)?;
+    Ok(())
+}
+
 /// Builds the store in `dir`. Returns what it has.
 pub(super) fn build(
     source: &Source,

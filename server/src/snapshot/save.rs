@@ -2,7 +2,7 @@
 //! its own.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Read, Seek, SeekFrom};
+use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -82,6 +82,23 @@ fn rows(export: &mut Export) -> impl Iterator<Item = io::Result<Row>> {
 }
 
 impl Snapshot {
+    /// Copies the file to `out`, followed by its SHA-256.
+    ///
+    /// # Errors
+    /// An error of reading the file or of writing.
+    pub(super) fn write(mut self, out: &mut impl Write) -> io::Result<()> {
+        let mut digest = Sha256::new();
+        let mut chunk = vec![0; READ_BYTES];
+        while self.bytes > 0 {
+            let chunk = &mut chunk[..self.bytes.min(READ_BYTES as u64) as usize];
+            self.file.read_exact(chunk)?;
+            digest.update(&*chunk);
+            out.write_all(chunk)?;
+            self.bytes -= chunk.len() as u64;
+        }
+        out.write_all(&digest.finalize())
+    }
+
     /// Sends the file in messages as etcd does: first the data, then its SHA-256 in a message of
     /// its own. Blocks while `messages` is full, and stops early if the receiver is gone.
     ///
