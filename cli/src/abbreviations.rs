@@ -10,7 +10,7 @@ const GENERATIONS: [&str; 3] = [
     "alarm auth check compaction completion defrag del downgrade elect endpoint get hashkv help lease lock make-mirror \
      member move-leader once put role serve snapshot txn user version watch",
     "dns register resolve services ui",
-    "standby",
+    "backup standby",
 ];
 
 /// Gives each command, as hidden aliases, the abbreviations that a newer command has made ambiguous.

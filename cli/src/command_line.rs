@@ -10,6 +10,7 @@ use crate::abbreviations::{expand_help, with_old_abbreviations};
 use crate::command_error::Result;
 use crate::commands::alarm::Alarm;
 use crate::commands::auth::Auth;
+use crate::commands::backup::Backup;
 use crate::commands::block_on;
 use crate::commands::check::Check;
 use crate::commands::compaction::Compaction;
@@ -85,6 +86,8 @@ enum Command {
     #[command(subcommand)]
     Snapshot(Snapshot),
     #[command(subcommand)]
+    Backup(Backup),
+    #[command(subcommand)]
     Standby(Standby),
     MakeMirror(MakeMirror),
     Defrag(Defrag),
@@ -154,6 +157,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
     // These may work without a server.
     let command = match command {
         Command::Snapshot(snapshot) => return snapshot.run(program, globals).await,
+        Command::Backup(backup) => return backup.run(program, globals).await,
         Command::Defrag(defrag) => return defrag.run(globals).await,
         Command::Hashkv(hashkv) => {
             return hashkv
@@ -192,6 +196,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Ui(ui) => ui.run(context).await,
         // These have already run.
         Command::Snapshot(_)
+        | Command::Backup(_)
         | Command::Defrag(_)
         | Command::Hashkv(_)
         | Command::Version

@@ -95,7 +95,8 @@ impl Program {
         history.events_until(s, revision).await;
     }
 
-    async fn step(&mut self, s: &mut Session) {
+    /// Makes one random call.
+    pub async fn step(&mut self, s: &mut Session) {
         match self.random.below(20) {
             0..6 => {
                 let put = self.put();

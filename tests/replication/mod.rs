@@ -1,4 +1,5 @@
 //! Backups and standbys.
 
+mod backup;
 mod feed;
 mod standby;

@@ -7,16 +7,11 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_nameserver::{Domain, Error, Nameserver, Options};
-use tracing::Level;
-use tracing_subscriber::filter::Targets;
-use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::duration;
-use crate::warning_rate::WarningRate;
+use crate::{duration, service_log};
 
 /// Answers DNS queries and Prometheus's discovery with the registered services
 #[derive(Args)]
@@ -49,27 +44,12 @@ impl Dns {
         options.ttl = self.ttl;
         let mut signals = StopSignals::listen()?;
         let nameserver = Nameserver::bind(options).await?;
-        start_log()?;
+        service_log::start("keystead_nameserver")?;
         tokio::select! {
             ended = nameserver.run(&context.client) => Ok(ended?),
             () = signals.next() => Ok(()),
         }
     }
-}
-
-/// Logs to the error output. Other crates write only warnings, because hickory has a line for every query.
-fn start_log() -> Result<()> {
-    let levels = Targets::new()
-        .with_default(Level::WARN)
-        .with_target("keystead_nameserver", Level::INFO);
-    let lines = tracing_subscriber::fmt::layer()
-        .with_writer(std::io::stderr)
-        .with_ansi(false)
-        .with_target(false);
-    let log = tracing_subscriber::registry().with(levels);
-    // With `--debug` there is a log already.
-    let _ = log.with(WarningRate::start()?).with(lines).try_init();
-    Ok(())
 }
 
 impl From<Error> for CommandError {

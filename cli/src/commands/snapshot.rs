@@ -56,6 +56,19 @@ pub struct Restore {
     /// Name of the file, or the data directory of a stopped etcd member
     #[arg(value_name = "FILE", num_args = 0..)]
     args: Vec<String>,
+    #[command(flatten)]
+    member: NewMember,
+    /// Accept a file without the right SHA-256 at its end, such as a copy of a member's database
+    #[arg(long)]
+    skip_hash_check: bool,
+    /// Accepted but ignored: the store sets the size itself
+    #[arg(long, value_name = "BYTES", default_value_t = 0, hide = true)]
+    initial_memory_map_size: u64,
+}
+
+/// The member that a restore creates.
+#[derive(Args)]
+pub struct NewMember {
     /// The member's name
     #[arg(long, value_name = "NAME", default_value_t = Config::default().name)]
     name: String,
@@ -74,18 +87,12 @@ pub struct Restore {
     /// The URLs at which the other members reach this one, separated by commas
     #[arg(long, value_name = "URLS", default_value = DEFAULT_PEER_URL)]
     initial_advertise_peer_urls: String,
-    /// Accept a file without the right SHA-256 at its end, such as a copy of a member's database
-    #[arg(long)]
-    skip_hash_check: bool,
     /// Increase the revision by this much, so that clients notice that writes were lost. Needs --mark-compacted
     #[arg(long, value_name = "N", default_value_t = 0)]
     bump_revision: u64,
     /// Compact all revisions before the increased one. Needs --bump-revision
     #[arg(long)]
     mark_compacted: bool,
-    /// Accepted but ignored: the store sets the size itself
-    #[arg(long, value_name = "BYTES", default_value_t = 0, hide = true)]
-    initial_memory_map_size: u64,
 }
 
 impl Snapshot {
@@ -177,11 +184,7 @@ impl Restore {
                 "snapshot restore requires exactly one argument",
             ));
         };
-        if self.mark_compacted != (self.bump_revision > 0) {
-            return Err(CommandError::arguments(
-                "--bump-revision and --mark-compacted can only be used together",
-            ));
-        }
+        let bump_revision = self.member.bump()?;
         if self.initial_memory_map_size != 0 {
             anstream::eprintln!(
                 "Warning: --initial-memory-map-size is ignored: the store sets the size itself"
@@ -190,39 +193,59 @@ impl Restore {
         let what = snapshot::Restore {
             file: snapshot_file(file)?,
             skip_hash_check: self.skip_hash_check,
-            bump_revision: self.bump_revision,
+            bump_revision,
         };
-        // The default directory is that of the server which is called in the same way.
-        let (suffix, server) = match program {
-            "keystead" => ("keystead", "keystead serve"),
-            _ => ("etcd", "etcd"),
-        };
-        let config = self.member(suffix)?;
-        let (name, dir) = (config.name.clone(), config.data_dir.display().to_string());
-        let restored =
-            with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?;
-        anstream::eprintln!(
-            "Restored {} keys at revision {} to {dir}. Start the member with `{server} --name {name} --data-dir {dir}`",
-            restored.keys,
-            restored.revision
-        );
-        Ok(())
+        restore_member(program, self.member.config(program)?, what).await
+    }
+}
+
+/// Restores a member with a progress bar, and says how to start it.
+pub async fn restore_member(program: &str, config: Config, what: snapshot::Restore) -> Result<()> {
+    let server = match program {
+        "keystead" => "keystead serve",
+        _ => "etcd",
+    };
+    let (name, dir) = (config.name.clone(), config.data_dir.display().to_string());
+    let restored = with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?;
+    anstream::eprintln!(
+        "Restored {} keys at revision {} to {dir}. Start the member with `{server} --name {name} --data-dir {dir}`",
+        restored.keys,
+        restored.revision
+    );
+    Ok(())
+}
+
+impl NewMember {
+    /// How much to increase the revision.
+    pub fn bump(&self) -> Result<u64> {
+        if self.mark_compacted != (self.bump_revision > 0) {
+            return Err(CommandError::arguments(
+                "--bump-revision and --mark-compacted can only be used together",
+            ));
+        }
+        Ok(self.bump_revision)
     }
 
     /// The member as `keystead serve` would start it in a new cluster.
-    fn member(self, suffix: &str) -> Result<Config> {
+    pub fn config(&self, program: &str) -> Result<Config> {
         let urls = url::list(&self.initial_advertise_peer_urls);
         let urls = urls.map_err(|message| CommandError::new(Exit::Error, message))?;
+        // The default directory is that of the server which is called in the same way.
+        let suffix = match program {
+            "keystead" => "keystead",
+            _ => "etcd",
+        };
         // As in etcdutl, an empty value counts as none.
-        let given = |dir: Option<OsString>| dir.filter(|dir| !dir.is_empty()).map(PathBuf::from);
+        let given =
+            |dir: &Option<OsString>| dir.clone().filter(|dir| !dir.is_empty()).map(PathBuf::from);
         let data_dir =
-            given(self.data_dir).unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
+            given(&self.data_dir).unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
         Ok(Config {
-            name: self.name,
+            name: self.name.clone(),
             data_dir,
-            wal_dir: given(self.wal_dir),
-            initial_cluster: self.initial_cluster,
-            cluster_token: self.initial_cluster_token,
+            wal_dir: given(&self.wal_dir),
+            initial_cluster: self.initial_cluster.clone(),
+            cluster_token: self.initial_cluster_token.clone(),
             advertise_peer_urls: urls.iter().map(ToString::to_string).collect(),
             ..Config::default()
         })

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use keystead_backup::Listing;
 use keystead_client::{
     AddedMember, Alarm, AuthStatus, ClusterVersion, DeleteResult, Endpoint, Event, Granted, Hash,
     Header, JobStatus, Leases, LockQueue, Members, PutResult, RangeResult, Role, Roles, Service,
@@ -115,6 +116,8 @@ pub enum Answer<'a> {
     },
     /// The result of `snapshot status`.
     FileStatus(&'a FileStatus),
+    /// The result of `backup list` and `backup verify`.
+    Backup(&'a Listing),
     /// The result of `hashkv`.
     FileHash(&'a HashKv),
     /// The result of `downgrade`.

@@ -184,6 +184,7 @@ pub(super) fn write(
         | Answer::LeaderMoved { .. }
         | Answer::Downgrade { .. }
         | Answer::Locks(_)
+        | Answer::Backup(_)
         | Answer::Jobs(_)
         | Answer::Endpoints(_)
         | Answer::Standby(_)

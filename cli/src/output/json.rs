@@ -13,7 +13,7 @@ use keystead_client::{
 use serde::Serialize;
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, coordination, registry, standby};
+use super::{Printer, Written, backup, coordination, registry, standby};
 use crate::go_format::duration;
 
 pub(super) fn write(
@@ -126,6 +126,7 @@ pub(super) fn write(
             nonempty("alarms", alarms.iter().map(alarm)),
         ]),
         Answer::Locks(locks) => coordination::locks_json(locks, printer.hex),
+        Answer::Backup(listing) => backup::json(listing),
         Answer::Jobs(jobs) => coordination::jobs_json(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
         Answer::Service(service) => registry::entries_json(service),

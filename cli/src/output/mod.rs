@@ -5,6 +5,7 @@
 //! `table` use colours and other tables, and all formats escape control characters.
 
 pub mod answer;
+mod backup;
 pub mod coordination;
 mod fields;
 mod json;

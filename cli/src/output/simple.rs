@@ -11,7 +11,7 @@ use keystead_client::{
 };
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, coordination, member_tables, registry, standby, table};
+use super::{Printer, Written, backup, coordination, member_tables, registry, standby, table};
 use crate::go_format::{duration, hex, quote};
 use crate::terminal::{Output, escape};
 
@@ -87,6 +87,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
             cluster.version
         )?,
         Answer::Locks(locks) => lines(out, &coordination::lock_rows(locks, printer.hex))?,
+        Answer::Backup(listing) => backup::lines(out, listing)?,
         Answer::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
         Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
         Answer::Service(service) => registry::entry_lines(out, service)?,

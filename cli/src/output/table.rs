@@ -11,7 +11,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::answer::Answer;
 use super::member_tables::{self, Table};
-use super::{Printer, Written, coordination, registry};
+use super::{Printer, Written, backup, coordination, registry};
 use crate::terminal::{Output, escape};
 
 /// Wider cells are wrapped at spaces.
@@ -25,6 +25,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Hashes(hashes) => member_tables::hashes(hashes),
         Answer::FileStatus(status) => member_tables::file_status(status),
         Answer::FileHash(hash) => member_tables::file_hash(hash),
+        Answer::Backup(listing) => backup::rows(listing),
         Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),
         Answer::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoint_rows(endpoints),

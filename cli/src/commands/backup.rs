@@ -1,0 +1,262 @@
+//! `backup`: keeps a continuous backup, and restores past states from it. Only `run` needs a server.
+
+use std::fs::Permissions;
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use keystead_backup::{self as backup, ChainId, Error, Options, Problem, Storage, Target};
+use keystead_server::{Config, snapshot};
+
+use crate::child::StopSignals;
+use crate::command_error::{CommandError, Exit, Result};
+use crate::commands::snapshot::{NewMember, restore_member};
+use crate::context::Context;
+use crate::global_options::GlobalOptions;
+use crate::moment::{self, Moment};
+use crate::output::Printer;
+use crate::output::answer::Answer;
+use crate::{duration, service_log};
+
+/// A restored state that is known only for a time this much before the wanted one is worth a warning.
+const TIME_TOLERANCE: Duration = Duration::from_secs(5);
+
+/// Keeps every change in a directory or in S3, and restores any past state
+#[derive(Subcommand)]
+#[command(after_help = "Example: keystead backup run s3://backups/production")]
+pub enum Backup {
+    Run(Run),
+    Restore(Box<Restore>),
+    /// Shows which revisions and times can be restored, and the gaps between them
+    #[command(after_help = "Example: keystead backup list s3://backups/production")]
+    List(Place),
+    /// Reads and replays the whole backup, and names what is missing or damaged
+    #[command(after_help = "Example: keystead backup verify s3://backups/production")]
+    Verify(Place),
+}
+
+/// Where the backup is.
+#[derive(Args)]
+pub struct Place {
+    /// A directory, or s3://BUCKET/PREFIX with the settings in the variables AWS_*
+    url: String,
+    /// If no variable has credentials for S3, ask EC2's metadata service for those of this instance
+    #[arg(long)]
+    instance_credentials: bool,
+}
+
+/// Stores a snapshot and then every change, until it is stopped
+#[derive(Args)]
+#[command(
+    after_help = "Example: keystead backup run /backup --retention 30d --http 127.0.0.1:9379"
+)]
+pub struct Run {
+    #[command(flatten)]
+    place: Place,
+    /// How far back every state can be restored
+    #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "7d")]
+    retention: Duration,
+    /// The time between snapshots. A restore replays at most the changes of this time
+    #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "6h")]
+    snapshot_interval: Duration,
+    /// How long to collect changes for one write. Longer intervals make fewer objects and more lag
+    #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "1s")]
+    write_interval: Duration,
+    /// The IP address and port for /metrics
+    #[arg(long, value_name = "ADDRESS")]
+    http: Option<SocketAddr>,
+}
+
+/// Creates a member of a new cluster, or a snapshot file, with the newest or a past state
+#[derive(Args)]
+#[command(
+    after_help = "Example: keystead backup restore /backup --time '10m ago' --data-dir restored"
+)]
+pub struct Restore {
+    #[command(flatten)]
+    place: Place,
+    /// Restore the last state that had this revision
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..), conflicts_with = "time")]
+    revision: Option<i64>,
+    /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, or '10m ago'
+    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
+    time: Option<Moment>,
+    /// Use only this chain. It is needed if a restored cluster has used a revision again
+    #[arg(long, value_name = "ID")]
+    chain: Option<ChainId>,
+    /// Write a snapshot file instead of a data directory. Keystead and etcd can be restored from it
+    #[arg(long, value_name = "FILE", conflicts_with = "NewMember")]
+    snapshot_file: Option<PathBuf>,
+    #[command(flatten)]
+    member: NewMember,
+}
+
+impl Backup {
+    /// Only `run` needs the options about servers. The others must not ask for a password.
+    pub async fn run(self, program: &str, globals: GlobalOptions) -> Result<()> {
+        let printer = Printer::new(&globals.write_out, globals.hex)?;
+        match self {
+            Backup::Run(run) => run.run(Context::new(globals).await?).await,
+            Backup::Restore(restore) => {
+                with_scratch(async |scratch| restore.run(program, scratch).await).await
+            }
+            Backup::List(place) => {
+                let listing = backup::list(&place.open()?).await?;
+                warn(&listing.problems);
+                printer.print(&Answer::Backup(&listing))
+            }
+            Backup::Verify(place) => {
+                with_scratch(async |scratch| verify(&place, printer, scratch).await).await
+            }
+        }
+    }
+}
+
+impl Place {
+    fn open(&self) -> Result<Storage> {
+        Ok(Storage::open(&self.url, self.instance_credentials)?)
+    }
+}
+
+impl Run {
+    async fn run(self, context: Context) -> Result<()> {
+        let mut options = Options::default();
+        options.retention = self.retention;
+        options.snapshot_interval = self.snapshot_interval;
+        options.write_interval = self.write_interval;
+        options.http = self.http;
+        let mut signals = StopSignals::listen()?;
+        let storage = Storage::create(&self.place.url, self.place.instance_credentials)?;
+        service_log::start("keystead_backup")?;
+        Ok(backup::run(context.client, storage, options, signals.next()).await?)
+    }
+}
+
+impl Restore {
+    async fn run(self, program: &str, scratch: &Path) -> Result<()> {
+        let target = match (self.revision, self.time) {
+            (Some(revision), _) => Target::Revision(revision),
+            (None, Some(moment)) => Target::Time(moment.time.into()),
+            (None, None) => Target::Newest,
+        };
+        let request = |file| backup::Request {
+            target,
+            chain: self.chain,
+            file,
+            scratch: scratch.to_owned(),
+        };
+        if let Some(file) = &self.snapshot_file {
+            let restored = replay(&self.place, request(file.clone())).await?;
+            let (keys, revision, file) = (restored.keys, restored.revision, file.display());
+            anstream::eprintln!("Saved {keys} keys at revision {revision} to {file}");
+            return Ok(());
+        }
+        let (bump_revision, config) = (self.member.bump()?, self.member.config(program)?);
+        let is_fixed = self.revision.is_some() || self.time.is_some_and(|it| !it.is_relative);
+        if has_peers(&config) && !is_fixed {
+            return Err(CommandError::arguments(
+                "all members need the same state: give each the same --revision or absolute --time, or restore each \
+                 from one --snapshot-file",
+            ));
+        }
+        let checked = snapshot::check_member(&config);
+        checked.map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
+        let file = scratch.join("restored.db");
+        let restored = replay(&self.place, request(file.clone())).await?;
+        if has_peers(&config) && restored.is_last && self.revision.is_some() {
+            anstream::eprintln!(
+                "Warning: this is the last revision in the backup. If the backup still runs, it may add leases or users to \
+                 it before the next member is restored"
+            );
+        }
+        let what = snapshot::Restore {
+            file,
+            skip_hash_check: false,
+            bump_revision,
+        };
+        restore_member(program, config, what).await
+    }
+}
+
+/// Writes the snapshot file, and says which state it has.
+async fn replay(place: &Place, request: backup::Request) -> Result<backup::Restored> {
+    let target = request.target;
+    let restored = backup::restore(&place.open()?, request).await?;
+    warn(&restored.problems);
+    let (revision, time, chain) = (restored.revision, restored.time, restored.chain);
+    anstream::eprintln!("Replayed chain {chain} up to revision {revision}, the state at {time}");
+    if let Target::Time(wanted) = target
+        && wanted.since(time) > TIME_TOLERANCE
+    {
+        anstream::eprintln!(
+            "Warning: the backup was behind the cluster at {wanted}, so changes between {time} and then are left out. \
+             --revision restores them"
+        );
+    }
+    Ok(restored)
+}
+
+async fn verify(place: &Place, printer: Printer, scratch: &Path) -> Result<()> {
+    let verified = backup::verify(&place.open()?, scratch.to_owned()).await?;
+    let listing = &verified.listing;
+    printer.print(&Answer::Backup(listing))?;
+    if listing.problems.is_empty() {
+        let snapshots = listing.spans.iter().map(|it| it.snapshots).sum::<usize>();
+        let pieces = verified.pieces;
+        anstream::eprintln!(
+            "The backup is intact. Snapshots checked: {snapshots}, pieces replayed: {pieces}"
+        );
+        return Ok(());
+    }
+    for problem in &listing.problems {
+        CommandError::new(Exit::Error, problem.to_string()).report(&[]);
+    }
+    Err(CommandError::already_reported())
+}
+
+/// Runs `work` with a private temporary directory, which is also removed after a signal.
+async fn with_scratch(work: impl AsyncFnOnce(&Path) -> Result<()>) -> Result<()> {
+    let mut signals = StopSignals::listen()?;
+    let mut scratch = tempfile::Builder::new();
+    scratch
+        .prefix("keystead-backup-")
+        .permissions(Permissions::from_mode(0o700));
+    let scratch = scratch.tempdir().map_err(Error::Temporary)?;
+    tokio::select! {
+        done = work(scratch.path()) => return done,
+        () = signals.next() => {}
+    }
+    drop(scratch);
+    // The runtime would wait for the thread that replays.
+    std::process::exit(Exit::Interrupted.code().into())
+}
+
+fn has_peers(config: &Config) -> bool {
+    let members = config.initial_cluster.iter().flat_map(|it| it.split(','));
+    let mut names = members.filter_map(|member| member.split_once('='));
+    names.any(|(name, _)| name != config.name)
+}
+
+fn warn(problems: &[Problem]) {
+    for problem in problems {
+        anstream::eprintln!("Warning: {problem}");
+    }
+}
+
+fn positive(text: &str) -> Result<Duration, String> {
+    let duration = Some(duration::parse_with_days(text)?).filter(|it| !it.is_zero());
+    duration.ok_or_else(|| "the duration must be above zero".to_owned())
+}
+
+impl From<Error> for CommandError {
+    fn from(error: Error) -> CommandError {
+        match error {
+            Error::Cluster(refusal) => CommandError::from(refusal)
+                .map_message(|cause| format!("the cluster cannot be read: {cause}")),
+            Error::Url(_) => CommandError::arguments(error.to_string()),
+            _ => CommandError::new(Exit::Error, error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! The log of commands that run until they are stopped, on the error output.
+
+use std::io;
+
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::warning_rate::WarningRate;
+
+/// Starts the log of the crate `own`. Other crates write only warnings, because some have a line for every request.
+///
+/// # Errors
+/// The system refused a thread.
+pub fn start(own: &str) -> io::Result<()> {
+    let levels = Targets::new()
+        .with_default(Level::WARN)
+        .with_target(own, Level::INFO);
+    let lines = tracing_subscriber::fmt::layer()
+        .with_writer(io::stderr)
+        .with_ansi(false)
+        .with_target(false);
+    let log = tracing_subscriber::registry().with(levels);
+    // With `--debug` there is a log already.
+    let _ = log.with(WarningRate::start()?).with(lines).try_init();
+    Ok(())
+}

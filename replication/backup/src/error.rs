@@ -1,0 +1,138 @@
+//! Why a command fails, and what may be wrong with a backup.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use keystead_feed::FeedError;
+
+/// Why a backup cannot be written, listed or restored.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The URL names no supported storage.
+    #[error(
+        "{0} is no place for a backup: give a directory, file:///DIRECTORY or s3://BUCKET/PREFIX"
+    )]
+    Url(String),
+    /// The environment names an invalid endpoint for S3.
+    #[error(
+        "the endpoint {0:?} in AWS_ENDPOINT_URL is not a URL that begins with http:// or https://"
+    )]
+    Endpoint(String),
+    /// The environment has no credentials for S3.
+    #[error(
+        "there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add --instance-credentials \
+         to use the role of this EC2 instance"
+    )]
+    NoCredentials,
+    /// The backup's directory is missing or cannot be created.
+    #[error("the directory {0} cannot be used: {1}")]
+    Directory(PathBuf, io::Error),
+    /// A request to the storage failed.
+    #[error("the storage failed: {0}")]
+    Storage(#[from] object_store::Error),
+    /// The storage has the backup of another cluster.
+    #[error(
+        "{url} has the backup of cluster {found:x}, and the endpoints belong to cluster {cluster:x}: give each cluster its \
+         own directory or prefix"
+    )]
+    OtherCluster {
+        /// The storage.
+        url: String,
+        /// The cluster of the backup.
+        found: u64,
+        /// The cluster of the endpoints.
+        cluster: u64,
+    },
+    /// The cluster refuses the client.
+    #[error("the cluster cannot be read: {0}")]
+    Cluster(#[from] keystead_client::Error),
+    /// The cluster gives no snapshot or no changes.
+    #[error("the cluster cannot be read: {0}")]
+    Feed(#[from] FeedError),
+    /// The address for metrics cannot be used.
+    #[error("cannot listen on {0}: {1}")]
+    Listen(SocketAddr, io::Error),
+    /// The recorder was stopped, and could not store all that it had read.
+    #[error("stopped before the last changes were stored")]
+    Unfinished,
+    /// A temporary file cannot be written.
+    #[error("the temporary directory cannot be used; TMPDIR chooses another: {0}")]
+    Temporary(io::Error),
+    /// The restored snapshot cannot be written.
+    #[error("{0} cannot be written: {1}")]
+    Output(PathBuf, io::Error),
+    /// The storage has no backup.
+    #[error("{0} has no backup")]
+    Empty(String),
+    /// The backup does not have the wanted state.
+    #[error("{wanted} cannot be restored: {reason}")]
+    Unavailable {
+        /// The state, such as `revision 7`.
+        wanted: String,
+        /// What the backup has instead.
+        reason: String,
+    },
+    /// A piece is missing or cannot be used.
+    #[error(transparent)]
+    Problem(#[from] Problem),
+}
+
+/// Something in a backup that is missing or cannot be used. Names are relative to the backup's URL.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Problem {
+    /// An object does not exist.
+    #[error("{0} is missing")]
+    Missing(String),
+    /// No piece has these changes.
+    #[error(
+        "the changes between revisions {after} and {last} are missing: they were in {name}, or in several pieces"
+    )]
+    MissingChanges {
+        /// The name of one piece with all of them.
+        name: String,
+        /// The revision before them.
+        after: i64,
+        /// The revision after them.
+        last: i64,
+    },
+    /// A chain has changes, but no snapshot before them.
+    #[error("the first snapshot in {0}/snapshots is missing")]
+    MissingSnapshot(String),
+    /// An object's bytes have changed.
+    #[error("{name} is damaged: {reason}")]
+    Damaged {
+        /// The object.
+        name: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// A newer release has written an object.
+    #[error("{name} needs a newer release: {reason}")]
+    Newer {
+        /// The object.
+        name: String,
+        /// Its format and this release's.
+        reason: String,
+    },
+    /// An object is intact, but the changes up to it do not give the source's state.
+    #[error("{name} does not fit the changes before it: {reason}")]
+    Diverged {
+        /// The object.
+        name: String,
+        /// What differs.
+        reason: String,
+    },
+}
+
+impl Error {
+    /// Separates a problem of the backup, around which a reader may find a way, from all other errors.
+    pub(crate) fn into_problem(self) -> Result<Problem, Error> {
+        match self {
+            Error::Problem(problem) => Ok(problem),
+            other => Err(other),
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Finds the parts of a chain that have all their pieces, and what is missing between them.
+
+use super::chain::{Chain, StoredSnapshot};
+use super::names::{Mark, Piece, Snapshot};
+use crate::error::Problem;
+use crate::time::Time;
+
+/// A part of a chain in which no piece is missing. An intact chain is one run.
+pub(crate) struct Run {
+    pub from: Mark,
+    pub to: Mark,
+    /// The newest revision that it is known to have.
+    pub revision: i64,
+    /// The last time at which it has the source's state.
+    pub until: Time,
+    /// Its complete snapshots, in order. It can be restored from the first one on.
+    pub snapshots: Vec<Snapshot>,
+}
+
+impl Run {
+    /// Whether `next`, which begins no earlier, follows without missing changes.
+    fn is_continued_by(&self, next: &Run) -> bool {
+        // A snapshot of an idle etcd is later than the last piece, at the same revision.
+        let is_idle = !next.snapshots.is_empty() && next.from.position == self.to.position;
+        next.from.order() <= self.to.order() || is_idle
+    }
+
+    fn extend(&mut self, next: Run) {
+        if next.to.order() > self.to.order() && next.snapshots.is_empty() {
+            self.to = next.to;
+        }
+        self.revision = self.revision.max(next.revision);
+        self.until = self.until.max(next.until);
+        self.snapshots.extend(next.snapshots);
+    }
+}
+
+impl Chain {
+    /// The runs, in order. A head after the last piece is a run of its own.
+    pub(crate) fn runs(&self) -> Vec<Run> {
+        let run = |from: Mark, to: Mark, until, snapshots| Run {
+            from,
+            to,
+            revision: to.revision,
+            until,
+            snapshots,
+        };
+        let pieces = self.kept_pieces().iter();
+        let pieces = pieces.map(|it| run(it.after, it.end, it.end.time, Vec::new()));
+        let complete = self.kept_snapshots().iter().filter(|it| it.is_complete());
+        let snapshots = complete.map(|it| it.name);
+        let snapshots = snapshots.map(|it| run(it.mark, it.mark, it.received, vec![it]));
+        // The retention may have removed the pieces after a head that is a few seconds old.
+        let head = self.head.iter().map(|head| {
+            let oldest = self.oldest().filter(|it| it.order() > head.mark.order());
+            let mark = oldest.unwrap_or(head.mark);
+            run(mark, mark, head.current, Vec::new())
+        });
+        let mut all = Vec::from_iter(pieces.chain(head).chain(snapshots));
+        all.sort_by_key(|it| it.from.order());
+        let mut runs = Vec::<Run>::new();
+        for next in all {
+            match runs.last_mut() {
+                Some(last) if last.is_continued_by(&next) => last.extend(next),
+                _ => runs.push(next),
+            }
+        }
+        runs
+    }
+
+    /// The problem of the changes that are missing between two marks.
+    pub(crate) fn missing_changes(&self, after: Mark, end: Mark) -> Problem {
+        Problem::MissingChanges {
+            name: self.folder.piece(&Piece { after, end }),
+            after: after.revision,
+            last: end.revision,
+        }
+    }
+
+    /// Everything that the listing shows to be missing, and a damaged head.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        if !self.has_begun() {
+            return Vec::new();
+        }
+        let runs = self.runs();
+        let finished = self
+            .kept_snapshots()
+            .iter()
+            .filter(|it| !it.is_unfinished());
+        let finished = Vec::from_iter(finished);
+        let mut problems = Vec::from_iter(self.head.clone().err());
+        let is_first = |it: &&StoredSnapshot| {
+            let begins = |run: &Run| it.name.mark.order() <= run.from.order();
+            self.oldest().is_some() || runs.first().is_none_or(begins)
+        };
+        if !finished.first().is_some_and(is_first) {
+            problems.push(Problem::MissingSnapshot(self.folder.to_string()));
+        }
+        for snapshot in finished {
+            let names = snapshot.missing_parts();
+            let names = names.map(|part| self.folder.snapshot(&snapshot.name, part));
+            problems.extend(names.map(Problem::Missing));
+        }
+        let holes = runs.windows(2);
+        problems.extend(holes.map(|pair| self.missing_changes(pair[0].to, pair[1].from)));
+        problems
+    }
+}

@@ -1,0 +1,129 @@
+//! What a backup can restore, as far as the names of its objects tell: `keystead backup list`.
+
+use std::fmt;
+
+use crate::error::{Error, Problem};
+use crate::layout::{Chain, ChainId, Run, clusters, folders};
+use crate::storage::Storage;
+use crate::time::Time;
+
+/// How often a chain is listed until two listings miss the same. A directory's listing may overlook a file that is added
+/// meanwhile, and show a later one.
+const LISTINGS: usize = 3;
+
+/// What a backup can restore.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The spans, ordered by their beginnings. Those of two recorders may overlap.
+    pub spans: Vec<Span>,
+    /// What is missing. Damage shows only when the objects are read.
+    pub problems: Vec<Problem>,
+    /// The size of all objects.
+    pub size_bytes: u64,
+}
+
+/// A time in which every state can be restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Span {
+    /// The id of the source.
+    pub cluster_id: u64,
+    /// The chain that has the span.
+    pub chain: ChainId,
+    /// The oldest state.
+    pub first: Point,
+    /// The newest state.
+    pub last: Point,
+    /// The number of snapshots.
+    pub snapshots: usize,
+    /// The end of the earlier spans, if this one begins later. Nothing between the two can be restored.
+    pub gap_after: Option<Point>,
+}
+
+/// A state of the source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Point {
+    /// Its revision.
+    pub revision: i64,
+    /// When the source had it.
+    pub time: Time,
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "revision {} at {}", self.revision, self.time)
+    }
+}
+
+/// Lists a backup. It reads no pieces or snapshots.
+///
+/// # Errors
+/// [`Error::Empty`], [`Error::Storage`], and [`Problem::Newer`].
+pub async fn list(storage: &Storage) -> Result<Listing, Error> {
+    Ok(Listing::of(&chains(storage).await?))
+}
+
+/// The chains of all clusters whose first snapshot was stored. There is at least one.
+pub(crate) async fn chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
+    let mut chains = Vec::new();
+    for cluster in clusters(storage).await? {
+        for folder in folders(storage, cluster).await? {
+            let (mut chain, mut before) = (Chain::list(storage, folder).await?, Vec::new());
+            for _ in 1..LISTINGS {
+                let problems = chain.problems();
+                if problems == before {
+                    break;
+                }
+                (chain, before) = (Chain::list(storage, folder).await?, problems);
+            }
+            chains.extend(Some(chain).filter(Chain::has_begun));
+        }
+    }
+    match chains.is_empty() {
+        true => Err(Error::Empty(storage.to_string())),
+        false => Ok(chains),
+    }
+}
+
+impl Listing {
+    pub(crate) fn of(chains: &[Chain]) -> Listing {
+        let mut spans = Vec::new();
+        for chain in chains {
+            spans.extend(chain.runs().iter().filter_map(|run| Span::of(chain, run)));
+        }
+        spans.sort_by_key(|span| (span.first.time, span.chain));
+        let mut end: Option<Point> = None;
+        for span in &mut spans {
+            span.gap_after = end.filter(|end| end.time < span.first.time);
+            let later = end.filter(|end| end.time > span.last.time);
+            end = later.or(Some(span.last));
+        }
+        Listing {
+            spans,
+            problems: chains.iter().flat_map(Chain::problems).collect(),
+            size_bytes: chains.iter().map(|chain| chain.size_bytes).sum(),
+        }
+    }
+}
+
+impl Span {
+    /// The part of a run that can be restored. `None` if it has no snapshot.
+    pub(crate) fn of(chain: &Chain, run: &Run) -> Option<Span> {
+        let first = run.snapshots.first()?;
+        Some(Span {
+            cluster_id: chain.folder.cluster,
+            chain: chain.folder.chain,
+            first: Point {
+                revision: first.mark.revision,
+                time: first.received,
+            },
+            last: Point {
+                revision: run.revision,
+                time: run.until,
+            },
+            snapshots: run.snapshots.len(),
+            gap_after: None,
+        })
+    }
+}

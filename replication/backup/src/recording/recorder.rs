@@ -1,0 +1,101 @@
+//! Reads the feed into the queue, until the backup is stopped or the source cannot continue the chain.
+
+use std::mem;
+use std::time::Duration;
+
+use keystead_feed::{Feed, FeedError};
+use keystead_proto::replication::Batch;
+use tokio::time::{Instant, timeout};
+
+use super::Backup;
+use super::queue::{Queue, State, checked};
+
+/// After a longer wait for room, the batches in the connection are too old to tell whether the chain is current.
+const STALE_AFTER: Duration = Duration::from_secs(2);
+/// How long a stopped backup reads the source's last changes.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Enough to pass two members that are down, without delaying the stop for long if all are.
+const CATCH_UP_RETRIES: usize = 2;
+
+/// `first` is a batch that was read from `feed` already.
+pub(super) async fn record(backup: &Backup, queue: &Queue, feed: Feed, first: Option<Batch>) {
+    first.into_iter().for_each(|batch| queue.push(batch));
+    let mut recorder = Recorder {
+        backup,
+        queue,
+        feed,
+    };
+    tokio::select! {
+        () = recorder.follow() => return,
+        () = backup.stopped() => {}
+    }
+    if timeout(CATCH_UP_TIMEOUT, recorder.catch_up())
+        .await
+        .is_err()
+    {
+        tracing::warn!("the cluster did not give its last changes in time");
+    }
+}
+
+struct Recorder<'a> {
+    backup: &'a Backup,
+    queue: &'a Queue,
+    feed: Feed,
+}
+
+impl Recorder<'_> {
+    async fn follow(&mut self) {
+        loop {
+            let began = Instant::now();
+            self.queue.wait_until(State::has_room).await;
+            let read = match began.elapsed() > STALE_AFTER {
+                true => self.reopen().await,
+                false => self.next().await,
+            };
+            match read {
+                Ok(batch) => self.queue.push(batch),
+                Err(why @ FeedError::NeedsSnapshot(_)) => {
+                    return tracing::warn!(chain = %self.queue.folder.chain, %why, "the chain ends");
+                }
+                // The feed pauses by itself.
+                Err(error) => self.backup.report("read changes", &error.into()),
+            }
+        }
+    }
+
+    /// Reads everything that the source had when this was called.
+    async fn catch_up(&mut self) {
+        let mut read = self.reopen().await;
+        let (mut goal, mut failures) = (None, 0);
+        loop {
+            match read {
+                Ok(batch) => {
+                    let goal = *goal.get_or_insert(batch.source_position);
+                    let is_last = keystead_feed::end(&batch).position >= goal;
+                    self.queue.push(batch);
+                    if is_last {
+                        return;
+                    }
+                }
+                Err(FeedError::Unreachable(_)) if failures < CATCH_UP_RETRIES => failures += 1,
+                Err(error) => return tracing::warn!(%error, "cannot read the last changes"),
+            }
+            self.queue.wait_until(State::has_room).await;
+            read = self.next().await;
+        }
+    }
+
+    /// Replaces the feed, and returns the new one's first batch. The old one keeps the source's log until then.
+    async fn reopen(&mut self) -> Result<Batch, FeedError> {
+        let cursor = self.queue.read(State::received).cursor;
+        let mut feed = self.backup.source.follow(cursor).await;
+        feed.refresh();
+        let _old = mem::replace(&mut self.feed, feed);
+        self.next().await
+    }
+
+    async fn next(&mut self) -> Result<Batch, FeedError> {
+        let batch = self.feed.next().await?;
+        checked(&self.queue.read(State::received), batch)
+    }
+}

@@ -1,0 +1,24 @@
+//! Reads a backup: `target` chooses a span, `player` replays it, and `restore` and `verify` are the two commands.
+
+mod player;
+mod restore;
+mod target;
+mod verify;
+
+use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
+
+pub use restore::{Request, Restored, restore};
+pub use target::Target;
+pub use verify::{Verified, verify};
+
+/// Runs work that alternates between the storage and a blocking replay, on a thread of its own.
+async fn on_thread<T, F>(work: impl FnOnce() -> F + Send + 'static) -> T
+where
+    T: Send + 'static,
+    F: Future<Output = T>,
+{
+    let runtime = Handle::current();
+    let done = spawn_blocking(move || runtime.block_on(work())).await;
+    done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+}

@@ -1,0 +1,152 @@
+//! Writes a snapshot file with a past state of the source: `keystead backup restore`.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use keystead_server::snapshot::{Replay, ReplayError};
+use tempfile::NamedTempFile;
+
+use super::on_thread;
+use super::player::{Ended, Limit, Player, Reading};
+use super::target::{Choice, Target};
+use crate::error::{Error, Problem};
+use crate::layout::ChainId;
+use crate::listing::chains;
+use crate::storage::Storage;
+use crate::time::Time;
+
+/// What to restore, and where.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The state.
+    pub target: Target,
+    /// The only chain to look at.
+    pub chain: Option<ChainId>,
+    /// The snapshot file to write. It appears when it is complete, and only its owner can read it.
+    pub file: PathBuf,
+    /// A private directory with room for the data twice.
+    pub scratch: PathBuf,
+}
+
+/// The state in a restored file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Restored {
+    /// Its revision.
+    pub revision: i64,
+    /// The number of its keys.
+    pub keys: u64,
+    /// The last time, up to the wanted one, at which the source is known to have had it. Changes that were made while no
+    /// recorder ran have the time at which they were read, so this may be long before the wanted time.
+    pub time: Time,
+    /// The chain that had it.
+    pub chain: ChainId,
+    /// Whether the chain has no later revision, so that a running recorder may still add to this one.
+    pub is_last: bool,
+    /// What is missing or damaged in the chain, as far as the restore has seen. None of it was needed for the keys.
+    pub problems: Vec<Problem>,
+}
+
+/// Replays a backup up to a state, and writes that as a snapshot file.
+///
+/// # Errors
+/// [`Error::Unavailable`] names the missing or damaged pieces, and the nearest state that can be restored. After every
+/// error there is no file.
+pub async fn restore(storage: &Storage, request: Request) -> Result<Restored, Error> {
+    let storage = storage.clone();
+    on_thread(move || async move { write_file(&storage, &request).await }).await
+}
+
+async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Error> {
+    let (target, path) = (request.target, &request.file);
+    let unwritable = |error| Error::Output(path.clone(), error);
+    // Fails before the long work.
+    draft(path).map_err(unwritable)?;
+    let mut chains = chains(storage).await?;
+    if let Some(id) = request.chain {
+        chains.retain(|chain| chain.folder.chain == id);
+        if chains.is_empty() {
+            return Err(target.unavailable(format!("the backup has no chain {id}")));
+        }
+    }
+    let choice = target.choose(&chains)?;
+    let mut reading = Reading::new(storage, choice.chain, &request.scratch);
+    let player = play(&mut reading, &choice, target).await?;
+    let time = player.current;
+    let saved = save(player.replay, path).map_err(unwritable)?;
+    let mut problems = choice.chain.problems();
+    problems.append(&mut reading.problems);
+    Ok(Restored {
+        revision: saved.revision,
+        keys: saved.keys,
+        time,
+        chain: choice.span.chain,
+        is_last: saved.revision >= choice.span.last.revision,
+        problems,
+    })
+}
+
+async fn play(
+    reading: &mut Reading<'_>,
+    choice: &Choice<'_>,
+    target: Target,
+) -> Result<Player, Error> {
+    let unavailable = |reading: &Reading, last: String| {
+        let problems = reading.problems.iter().map(ToString::to_string);
+        target.unavailable(Vec::from_iter(problems.chain([last])).join("; "))
+    };
+    let mut loaded = None;
+    let snapshots = choice.run.snapshots.iter().rev();
+    for snapshot in snapshots.filter(|it| target.allows(it)) {
+        let player = reading.load(snapshot).await;
+        loaded = reading.note(player)?;
+        if loaded.is_some() {
+            break;
+        }
+    }
+    let no_snapshot = || unavailable(reading, "there is no earlier snapshot".to_owned());
+    let mut player = loaded.ok_or_else(no_snapshot)?;
+    let mut limit = Limit::NONE;
+    match target {
+        Target::Newest => {}
+        Target::Revision(revision) => limit.revision = revision,
+        Target::Time(time) => limit.time = time,
+    }
+    let ended = reading.play(&mut player, limit).await?;
+    let has_all = ended == Ended::AtLastPiece && player.mark.order() >= choice.run.to.order();
+    if has_all {
+        player.current = player.current.max(choice.run.until.min(limit.time));
+    }
+    let is_reached = match target {
+        Target::Revision(revision) => player.replay.revision() == revision,
+        Target::Time(time) if time <= player.point().time => true,
+        Target::Newest | Target::Time(_) => ended == Ended::AtLimit || has_all,
+    };
+    if !is_reached {
+        let last = format!("the last state before that is {}", player.point());
+        return Err(unavailable(reading, last));
+    }
+    Ok(player)
+}
+
+/// A private file beside `path`, which must not exist.
+fn draft(path: &Path) -> io::Result<NamedTempFile> {
+    if path.symlink_metadata().is_ok() {
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, "it exists"));
+    }
+    let path = std::path::absolute(path)?;
+    NamedTempFile::new_in(path.parent().unwrap_or(&path))
+}
+
+fn save(replay: Replay, path: &Path) -> io::Result<keystead_server::snapshot::Restored> {
+    let mut draft = draft(path)?;
+    let saved = replay.save(&mut draft).map_err(|error| match error {
+        ReplayError::Io(error) => error,
+        other => io::Error::other(other),
+    })?;
+    keystead_platform::sync_all(draft.as_file())?;
+    let dir = draft.path().with_file_name("");
+    draft.persist_noclobber(path)?;
+    keystead_platform::sync_dir(&dir)?;
+    Ok(saved)
+}

@@ -1,0 +1,138 @@
+//! Proves a backup: `keystead backup verify`. It reads every object, replays every span, and compares the result with each
+//! later snapshot, which the source has made by itself.
+
+use std::path::{Path, PathBuf};
+
+use futures::{StreamExt, stream};
+
+use super::on_thread;
+use super::player::{Limit, Player, READS_AT_ONCE, Reading, replay_error};
+use crate::error::{Error, Problem};
+use crate::layout::{self, Chain, Role, Run, Snapshot};
+use crate::listing::{Listing, chains};
+use crate::storage::Storage;
+
+/// What a verification has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Verified {
+    /// The spans, and all problems. Without a problem, every state of the spans can be restored.
+    pub listing: Listing,
+    /// The number of intact pieces.
+    pub pieces: usize,
+}
+
+/// Reads and replays a whole backup. `scratch` is a private directory with room for the data three times.
+///
+/// # Errors
+/// [`Error::Empty`], [`Error::Storage`] and [`Error::Temporary`]. Problems of the backup are in the result.
+pub async fn verify(storage: &Storage, scratch: PathBuf) -> Result<Verified, Error> {
+    let storage = storage.clone();
+    on_thread(move || async move { verify_chains(&storage, &scratch).await }).await
+}
+
+async fn verify_chains(storage: &Storage, scratch: &Path) -> Result<Verified, Error> {
+    let chains = chains(storage).await?;
+    let (mut listing, mut pieces) = (Listing::of(&chains), 0);
+    for chain in &chains {
+        let mut reading = Reading::new(storage, chain, scratch);
+        for run in chain.runs() {
+            replay(&mut reading, &run).await?;
+        }
+        read_the_rest(&mut reading).await?;
+        forget_what_has_expired(&mut reading).await?;
+        pieces += reading.intact.len();
+        listing.problems.append(&mut reading.problems);
+    }
+    Ok(Verified { listing, pieces })
+}
+
+async fn replay(reading: &mut Reading<'_>, run: &Run) -> Result<(), Error> {
+    let mut playing = None;
+    for snapshot in &run.snapshots {
+        let mut limit = Limit::NONE;
+        match snapshot.mark.by_revision {
+            true => limit.revision = snapshot.mark.revision,
+            false => limit.position = snapshot.mark.position,
+        }
+        playing = play(reading, playing, limit).await?;
+        let loaded = reading.load(snapshot).await;
+        let Some(mut loaded) = reading.note(loaded)? else {
+            continue;
+        };
+        if let Some(mut replayed) = playing.filter(|it| it.position >= snapshot.mark.position) {
+            let compared = compare(reading.chain, snapshot, &mut replayed, &mut loaded);
+            reading.note(compared)?;
+        }
+        playing = Some(loaded);
+    }
+    play(reading, playing, Limit::NONE).await.map(drop)
+}
+
+/// Returns the player, unless it has failed.
+async fn play(
+    reading: &mut Reading<'_>,
+    player: Option<Player>,
+    limit: Limit,
+) -> Result<Option<Player>, Error> {
+    let Some(mut player) = player else {
+        return Ok(None);
+    };
+    let ended = reading.play(&mut player, limit).await;
+    Ok(reading.note(ended)?.map(|_| player))
+}
+
+fn compare(
+    chain: &Chain,
+    snapshot: &Snapshot,
+    replayed: &mut Player,
+    loaded: &mut Player,
+) -> Result<(), Error> {
+    let name = chain.folder.snapshot(snapshot, Role::Part(1));
+    let [ours, theirs] = [replayed, loaded].map(|player| {
+        let contents = player.replay.contents();
+        contents.map_err(|error| replay_error(name.clone(), error))
+    });
+    let (ours, theirs) = (ours?, theirs?);
+    // An etcd's leases and compactions are polled, so they have no exact place among its revisions.
+    let is_exact = !snapshot.mark.by_revision;
+    let is_comparable = is_exact || ours.hash.compact_revision == theirs.hash.compact_revision;
+    let reason = if is_comparable && ours.hash != theirs.hash {
+        format!("it has {:?}, and they give {:?}", theirs.hash, ours.hash)
+    } else if is_exact && ours.tables != theirs.tables {
+        "it has other leases, users, roles or alarms".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Problem::Diverged { name, reason }.into())
+}
+
+/// Checks the pieces that no replay has needed.
+async fn read_the_rest(reading: &mut Reading<'_>) -> Result<(), Error> {
+    let (storage, folder) = (reading.storage, reading.chain.folder);
+    let mut rest = reading.chain.kept_pieces().to_vec();
+    rest.retain(|piece| !reading.intact.contains(piece) && !reading.unusable.contains(piece));
+    let read = async |piece| (piece, layout::read_piece(storage, folder, &piece).await);
+    let mut rest = stream::iter(rest).map(read).buffered(READS_AT_ONCE);
+    while let Some((piece, entries)) = rest.next().await {
+        if reading.note(entries)?.is_some() {
+            reading.intact.insert(piece);
+        }
+    }
+    Ok(())
+}
+
+/// A running recorder may have removed an object since it was listed. A new listing shows what is really missing.
+async fn forget_what_has_expired(reading: &mut Reading<'_>) -> Result<(), Error> {
+    let listed = reading.problems.len();
+    reading
+        .problems
+        .retain(|it| !matches!(it, Problem::Missing(_)));
+    if reading.problems.len() < listed {
+        let known = reading.chain.problems();
+        let now = Chain::list(reading.storage, reading.chain.folder).await?;
+        let new = now.problems().into_iter().filter(|it| !known.contains(it));
+        reading.problems.extend(new);
+    }
+    Ok(())
+}
