@@ -1,16 +1,18 @@
-"""What `compare` and `headline` share: etcd's programs, and the process of one member."""
+"""What the benchmarks share: etcd's programs, and the process of one member."""
 
+import contextlib
 import os
 import signal
 import socket
 import subprocess
 import sys
+from collections import defaultdict
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 SKIPPED = 77
 QUOTA_BYTES = 8 << 30
-STOP_TIMEOUT_SECS = 60
+STOP_TIMEOUT_SECS = 300
 
 
 def build_oracle() -> Path:
@@ -44,12 +46,14 @@ class Member:
         scratch: Path,
         peers: dict[str, str] | None = None,
         identity: tuple[str, str] | None = None,
+        quota_bytes: int = QUOTA_BYTES,
     ) -> None:
         self.name = name
+        self.quota_bytes = quota_bytes
         self.directory = scratch / name
         self.log = scratch / f"{name}.log"
         address = free_address()
-        peers = peers or {name: f"http://{free_address()}"}
+        self.peers = peers = peers or {name: f"http://{free_address()}"}
         client = f"{'https' if identity else 'http'}://{address}"
         self.endpoint = client if identity else address
         self.command = [
@@ -62,11 +66,16 @@ class Member:
             f"--listen-peer-urls={peers[name]}",
             f"--initial-advertise-peer-urls={peers[name]}",
             "--initial-cluster=" + ",".join(f"{name}={peer}" for name, peer in peers.items()),
-            f"--quota-backend-bytes={QUOTA_BYTES}",
+            f"--quota-backend-bytes={quota_bytes}",
         ]
         if identity:
             self.command += ["--cert-file", identity[0], "--key-file", identity[1]]
         self.process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def pid(self) -> int:
+        assert self.process
+        return self.process.pid
 
     def launch(self) -> None:
         with self.log.open("ab") as log:
@@ -88,6 +97,22 @@ class Member:
 
     def cpu_secs(self) -> float:
         """The CPU time of the running process, in user mode and in the kernel."""
-        assert self.process
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        return cpu_secs(Path(f"/proc/{self.pid}"))
+
+    def thread_cpu_secs(self) -> defaultdict[str, float]:
+        """The same by the names of its threads, without their numbers."""
+        used = defaultdict[str, float](float)
+        for thread in Path(f"/proc/{self.pid}/task").iterdir():
+            # A thread may end meanwhile.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                used[(thread / "comm").read_text().rstrip("\n-0123456789")] += cpu_secs(thread)
+        return used
+
+    def memory_bytes(self, kind: str) -> int:
+        """The resident memory: `RssAnon` for anonymous pages, `RssFile` for mapped files."""
+        return int(Path(f"/proc/{self.pid}/status").read_text().split(f"{kind}:")[1].split()[0]) * 1024
+
+
+def cpu_secs(process: Path) -> float:
+    fields = (process / "stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

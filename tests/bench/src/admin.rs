@@ -1,4 +1,4 @@
-//! Single administrative calls, which `compare` times: readiness, defragmentation, compaction, snapshot and status.
+//! Single administrative calls, which the scripts time: readiness, defragmentation, compaction, snapshot, list and status.
 
 use std::time::{Duration, Instant};
 
@@ -12,11 +12,13 @@ use keystead_proto::etcdserverpb::{
 use prost::Message;
 use serde_json::{Value, json};
 
-use crate::caller::key;
+use crate::caller::{PREFIX, key};
+use crate::pages;
+use crate::report::{histogram, percentiles};
 use crate::wire::{Connection, Rpc, Server, frame};
 
-/// The time after which `ready` and `writable` give up.
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time after which `ready` and `writable` give up. A start with a hundred million keys fits.
+const READY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time after which `ready` repeats its read.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time after which `writable` repeats its write.
@@ -35,6 +37,8 @@ pub enum Action {
     Compact,
     /// Receive a snapshot.
     Snapshot,
+    /// Read all keys of `run` in pages of 500, at one revision.
+    List,
     /// Show the version, sizes and revision, and whether this member leads.
     Status,
 }
@@ -48,6 +52,7 @@ pub async fn run(server: Server, action: Action) -> Result<Value> {
         Action::Defragment => defragment(server).await?,
         Action::Compact => compact(server).await?,
         Action::Snapshot => snapshot(server).await?,
+        Action::List => list(server).await?,
         Action::Status => status(server).await?,
     };
     results["elapsed_secs"] = json!(start.elapsed().as_secs_f64());
@@ -142,6 +147,18 @@ async fn snapshot(server: Server) -> Result<Value> {
         size_bytes += SnapshotResponse::decode(part)?.blob.len();
     }
     Ok(json!({ "size_bytes": size_bytes }))
+}
+
+async fn list(server: Server) -> Result<Value> {
+    let rpc = Rpc::new(server, "/etcdserverpb.KV/Range")?;
+    let mut connection = Connection::open(server).await?;
+    let (mut keys, mut latency) = (0, histogram());
+    pages::list(&mut connection, &rpc, PREFIX, |page, took| {
+        keys += page.kvs.len();
+        latency.saturating_record(took.as_micros() as u64);
+    })
+    .await?;
+    Ok(json!({ "keys": keys, "pages": percentiles(&latency) }))
 }
 
 async fn status(server: Server) -> Result<Value> {

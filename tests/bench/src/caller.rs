@@ -3,21 +3,24 @@
 use anyhow::Result;
 use bytes::Bytes;
 use clap::ValueEnum;
-use keystead_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use keystead_proto::etcdserverpb::request_op::Request as Operation;
-use keystead_proto::etcdserverpb::{
-    Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
-};
+use keystead_proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse};
 use prost::Message;
 
+use crate::conditional::{if_unchanged, mod_revision};
+use crate::pages::PAGE_KEYS;
+use crate::values::Values;
 use crate::wire::{Rpc, Server, frame};
 
-/// The number of keys in a `list` page.
-const PAGE_KEYS: i64 = 500;
+/// The puts and bytes in a transaction of `fill`, within etcd's default limits.
+const FILL_PUTS: usize = 128;
+const FILL_BYTES: usize = 1 << 20;
+/// A prime above any number of keys, so that its multiples reach each key once.
+const SCATTER: u128 = 0x9E37_79B9_7F4A_7C55;
 /// The number of reads in ten operations of `mixed`.
 const MIXED_READS_OF_TEN: u64 = 8;
 /// The prefix of all keys, and the end of its range.
-const PREFIX: &[u8] = b"bench/";
+pub const PREFIX: &[u8] = b"bench/";
 const PREFIX_END: &[u8] = b"bench0";
 
 /// The operation that a client repeats.
@@ -27,6 +30,8 @@ pub enum Workload {
     Put,
     /// Put every key once, in order, to fill a store.
     Load,
+    /// The same in transactions of many puts, which is faster.
+    Fill,
     /// Read a random key, linearizable.
     Range,
     /// Read a random key, serializable.
@@ -51,11 +56,25 @@ impl Workload {
     }
 }
 
-/// The number of keys and the value, which are the same for all clients.
+/// The keys and values, which are the same for all clients.
 #[derive(Clone)]
 pub struct Shape {
     pub keys: u64,
-    pub value: Bytes,
+    /// Where a pass over the keys begins.
+    pub first_key: u64,
+    /// Whether a pass writes the keys in a random order.
+    pub is_scattered: bool,
+    pub values: Values,
+    pub value_bytes: usize,
+}
+
+impl Shape {
+    fn key_in_pass(&self, number: u64) -> Bytes {
+        match self.is_scattered {
+            true => key((u128::from(number) * SCATTER % u128::from(self.keys)) as u64),
+            false => key(number),
+        }
+    }
 }
 
 /// The RPCs of the unary workloads.
@@ -80,7 +99,7 @@ pub struct Caller {
     workload: Workload,
     shape: Shape,
     random: u64,
-    /// For `load`, the next key. For `cas`, the client's own key.
+    /// For `load` and `fill`, the number of the next request. For `cas`, the client's own key.
     position: u64,
     stride: u64,
     /// For `cas`, the last known mod revision of the key.
@@ -101,18 +120,12 @@ impl Caller {
         }
     }
 
-    /// Returns the next request. `None` means that a `load` client has written its share of the keys.
+    /// Returns the next request. `None` means that a `load` or `fill` client has written its share of the keys.
     pub fn request<'a>(&mut self, rpcs: &'a Rpcs) -> Option<(&'a Rpc, Bytes)> {
         Some(match self.workload {
             Workload::Put => (&rpcs.put, self.put_random()),
-            Workload::Load => {
-                let position = self.position;
-                if position >= self.shape.keys {
-                    return None;
-                }
-                self.position += self.stride;
-                (&rpcs.put, self.put(key(position)))
-            }
+            Workload::Load => (&rpcs.put, frame(self.next_puts(1).first()?)),
+            Workload::Fill => (&rpcs.txn, self.fill()?),
             Workload::Range => (&rpcs.range, self.read_random(false)),
             Workload::RangeSerializable => (&rpcs.range, self.read_random(true)),
             Workload::Cas => (&rpcs.txn, self.compare_and_put()),
@@ -148,24 +161,46 @@ impl Caller {
         }
         if let Ok(answer) = TxnResponse::decode(answer) {
             // The compare fails if the key exists from an earlier run. The failure branch returns its revision.
-            self.revision = if answer.succeeded {
-                revision(&answer)
-            } else {
-                found_revision(answer)
-            };
+            self.revision = mod_revision(&answer);
         }
     }
 
     fn put_random(&mut self) -> Bytes {
         let key = self.random_key();
-        self.put(key)
+        frame(&self.put(key))
     }
 
-    fn put(&self, key: Bytes) -> Bytes {
-        frame(&PutRequest {
+    fn put(&mut self, key: Bytes) -> PutRequest {
+        let number = self.random();
+        PutRequest {
             key,
-            value: self.shape.value.clone(),
+            value: self.shape.values.get(number, self.shape.value_bytes),
             ..Default::default()
+        }
+    }
+
+    /// The client's next `count` puts of a pass over all keys. Fewer at the end.
+    fn next_puts(&mut self, count: u64) -> Vec<PutRequest> {
+        let first = self.shape.first_key + self.position * count;
+        self.position += self.stride;
+        (first..self.shape.keys.min(first + count))
+            .map(|number| self.put(self.shape.key_in_pass(number)))
+            .collect()
+    }
+
+    fn fill(&mut self) -> Option<Bytes> {
+        let count = (FILL_BYTES / self.shape.value_bytes.max(1)).clamp(1, FILL_PUTS);
+        let puts = self.next_puts(count as u64).into_iter();
+        let success: Vec<_> = puts
+            .map(|put| RequestOp {
+                request: Some(Operation::RequestPut(put)),
+            })
+            .collect();
+        (!success.is_empty()).then(|| {
+            frame(&TxnRequest {
+                success,
+                ..Default::default()
+            })
         })
     }
 
@@ -187,33 +222,10 @@ impl Caller {
         })
     }
 
-    fn compare_and_put(&self) -> Bytes {
+    fn compare_and_put(&mut self) -> Bytes {
         let key = key(self.position);
-        let compare = Compare {
-            result: CompareResult::Equal as i32,
-            target: CompareTarget::Mod as i32,
-            key: key.clone(),
-            target_union: Some(TargetUnion::ModRevision(self.revision)),
-            ..Default::default()
-        };
-        let put = PutRequest {
-            key: key.clone(),
-            value: self.shape.value.clone(),
-            ..Default::default()
-        };
-        let read = RangeRequest {
-            key,
-            ..Default::default()
-        };
-        frame(&TxnRequest {
-            compare: vec![compare],
-            success: vec![RequestOp {
-                request: Some(Operation::RequestPut(put)),
-            }],
-            failure: vec![RequestOp {
-                request: Some(Operation::RequestRange(read)),
-            }],
-        })
+        let put = Operation::RequestPut(self.put(key.clone()));
+        frame(&if_unchanged(key, self.revision, put))
     }
 
     fn random_key(&mut self) -> Bytes {
@@ -252,22 +264,4 @@ fn whole_range(request: RangeRequest) -> Bytes {
         range_end: Bytes::from_static(PREFIX_END),
         ..request
     })
-}
-
-fn revision(answer: &TxnResponse) -> i64 {
-    answer.header.as_ref().map_or(0, |header| header.revision)
-}
-
-/// The key's mod revision from the read in the failure branch.
-fn found_revision(answer: TxnResponse) -> i64 {
-    use keystead_proto::etcdserverpb::response_op::Response;
-    match answer
-        .responses
-        .into_iter()
-        .next()
-        .and_then(|operation| operation.response)
-    {
-        Some(Response::ResponseRange(range)) => range.kvs.first().map_or(0, |kv| kv.mod_revision),
-        _ => 0,
-    }
 }

@@ -5,6 +5,7 @@
 //! and end of the measured window.
 
 use std::cell::RefCell;
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -14,10 +15,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow};
 use hdrhistogram::Histogram;
 use tokio::runtime::{Builder, LocalOptions};
-use tokio::sync::mpsc;
 
 use crate::caller::{Caller, Rpcs, Shape, Workload};
 use crate::report::{Report, histogram};
+use crate::schedule::due_times;
 use crate::usage::Usage;
 use crate::wire::{Connection, Server};
 
@@ -34,7 +35,8 @@ pub struct Plan {
     pub clients: usize,
     pub connections: usize,
     pub threads: usize,
-    pub duration: Duration,
+    /// `None` means until the standard input ends.
+    pub duration: Option<Duration>,
     /// Calls per second of all threads together; `None` means a closed loop.
     pub rate: Option<u64>,
     pub server_pids: Vec<u32>,
@@ -60,8 +62,8 @@ struct Counters {
 pub fn run(plan: &Plan) -> Result<Report> {
     let signals = Arc::new(Signals::default());
     let counters: Vec<Arc<Counters>> = (0..plan.threads).map(|_| Arc::default()).collect();
-    // `load` is measured from its first to its last call. Other workloads are measured in a window.
-    let one_pass = plan.workload == Workload::Load;
+    // `load` and `fill` are measured from their first to their last call. Other workloads are measured in a window.
+    let one_pass = matches!(plan.workload, Workload::Load | Workload::Fill);
     signals.measuring.store(one_pass, Relaxed);
     let start = Snapshot::read(plan, &counters)?;
     let threads: Vec<_> = counters
@@ -104,7 +106,10 @@ fn measure(
     thread::sleep(WARM_UP);
     let begin = Snapshot::read(plan, counters)?;
     signals.measuring.store(true, Relaxed);
-    thread::sleep(plan.duration);
+    match plan.duration {
+        Some(duration) => thread::sleep(duration),
+        None => _ = io::copy(&mut io::stdin(), &mut io::sink())?,
+    }
     let end = Snapshot::read(plan, counters)?;
     signals.measuring.store(false, Relaxed);
     Ok((begin, end))
@@ -266,13 +271,12 @@ async fn closed_loop(thread: Rc<Thread>) -> Result<Histogram<u64>> {
 }
 
 async fn at_rate(thread: Rc<Thread>, rate: u64) -> Result<Histogram<u64>> {
-    let mut due = due_times(
-        rate as f64 / thread.plan.threads as f64,
-        thread.signals.clone(),
-    );
+    let mut due = due_times(rate as f64 / thread.plan.threads as f64);
     let mut calls = tokio::task::JoinSet::new();
     let mut number = thread.index;
-    while let Some(due) = due.recv().await {
+    while let Some(due) = due.recv().await
+        && !thread.signals.stopping.load(Relaxed)
+    {
         let mut caller = thread.caller(number);
         let mut connection = thread.connections[number % thread.connections.len()].clone();
         number += thread.plan.threads;
@@ -282,20 +286,4 @@ async fn at_rate(thread: Rc<Thread>, rate: u64) -> Result<Histogram<u64>> {
     }
     calls.join_all().await;
     Ok(thread.latency.borrow().clone())
-}
-
-/// Sends each due time from a separate thread. A thread's sleep is accurate to about 60 us, tokio's timer only to a millisecond.
-fn due_times(rate: f64, signals: Arc<Signals>) -> mpsc::UnboundedReceiver<Instant> {
-    let (send, receive) = mpsc::unbounded_channel();
-    thread::spawn(move || {
-        let start = Instant::now();
-        for number in 0u64.. {
-            let due = start + Duration::from_secs_f64(number as f64 / rate);
-            thread::sleep(due.saturating_duration_since(Instant::now()));
-            if signals.stopping.load(Relaxed) || send.send(due).is_err() {
-                return;
-            }
-        }
-    });
-    receive
 }

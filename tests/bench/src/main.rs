@@ -1,12 +1,17 @@
 //! `keystead-bench`: a load generator for servers with etcd's v3 API. It uses little CPU itself. A run measures one workload and prints
-//! a line, or JSON with `--json`. The script `compare` beside this crate runs it against etcd and Keystead in turn.
+//! a line, or JSON with `--json`. The scripts beside this crate run it against etcd and Keystead in turn.
 
 mod admin;
 mod caller;
+mod conditional;
+mod kubernetes;
 mod load;
+mod pages;
 mod report;
+mod schedule;
 mod streams;
 mod usage;
+mod values;
 mod wire;
 
 use std::future::Future;
@@ -19,6 +24,7 @@ use tokio::runtime::{Builder, LocalOptions};
 use crate::admin::Action;
 use crate::caller::{Shape, Workload};
 use crate::report::Report;
+use crate::values::{Content, Values};
 use crate::wire::Server;
 
 #[derive(Parser)]
@@ -52,6 +58,8 @@ enum Command {
     Watch(Watch),
     /// Renew leases on long streams.
     Keepalive(Keepalive),
+    /// Make the calls of a Kubernetes cluster. Always prints JSON.
+    Kubernetes(kubernetes::Plan),
     /// Make and time one administrative call. Always prints JSON.
     Do { action: Action },
 }
@@ -68,14 +76,25 @@ struct Run {
     threads: usize,
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
+    /// Run until the standard input ends.
+    #[arg(long, conflicts_with = "seconds")]
+    until_eof: bool,
     /// Start this many calls per second, even if earlier ones are late. By default each client waits for its answer and calls again.
     #[arg(long)]
     rate: Option<u64>,
     /// The number of different keys.
     #[arg(long, default_value_t = 100_000)]
     keys: u64,
+    /// The number of keys that `load` and `fill` skip.
+    #[arg(long, default_value_t = 0)]
+    first_key: u64,
+    /// Let `load` and `fill` write the keys in a random order.
+    #[arg(long)]
+    scattered: bool,
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
+    #[arg(long, default_value = "objects")]
+    content: Content,
 }
 
 #[derive(Args)]
@@ -110,6 +129,11 @@ fn main() -> Result<()> {
         Command::Keepalive(keepalive) => {
             on_one_thread(streams::keepalive(&keepalive_plan(&options, keepalive)))?
         }
+        Command::Kubernetes(plan) => {
+            let run = kubernetes::run(plan, &options.endpoint, &options.pid);
+            println!("{}", on_one_thread(run)?);
+            return Ok(());
+        }
         Command::Do { action } => {
             println!(
                 "{}",
@@ -132,12 +156,15 @@ fn plan(options: &Options, run: &Run) -> Result<load::Plan> {
         workload: run.workload,
         shape: Shape {
             keys: run.keys,
-            value: vec![b'v'; run.value_bytes].into(),
+            first_key: run.first_key,
+            is_scattered: run.scattered,
+            values: Values::new(run.content, run.value_bytes),
+            value_bytes: run.value_bytes,
         },
         clients: run.clients,
         connections: run.connections.unwrap_or(run.clients / 10).max(1),
         threads: run.threads.min(run.clients),
-        duration: Duration::from_secs_f64(run.seconds),
+        duration: (!run.until_eof).then(|| Duration::from_secs_f64(run.seconds)),
         rate: run.rate,
         server_pids: options.pid.clone(),
     })

@@ -16,6 +16,20 @@ pub fn histogram() -> Histogram<u64> {
         .expect("the bounds and digits are within the histogram's range")
 }
 
+/// The number of latencies, their median, their 99th percentile and the longest.
+pub fn percentiles(latency: &Histogram<u64>) -> Value {
+    json!({
+        "count": latency.len(),
+        "p50_ms": milliseconds(latency, 0.5),
+        "p99_ms": milliseconds(latency, 0.99),
+        "max_ms": milliseconds(latency, 1.0),
+    })
+}
+
+fn milliseconds(latency: &Histogram<u64>, quantile: f64) -> f64 {
+    latency.value_at_quantile(quantile) as f64 / 1e3
+}
+
 /// One workload's result. An operation is one call, or one delivered event for `watch`.
 pub struct Report {
     pub workload: String,
@@ -47,7 +61,7 @@ impl Report {
     }
 
     fn milliseconds(&self, quantile: f64) -> f64 {
-        self.latency.value_at_quantile(quantile) as f64 / 1e3
+        milliseconds(&self.latency, quantile)
     }
 
     /// One line, units after each number.

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use std::task::{Context, Poll};
 
 use anyhow::{Context as _, Result, bail};
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::header::{CONTENT_TYPE, HeaderValue, TE};
@@ -152,7 +152,7 @@ impl Connection {
         Ok(Stream {
             send,
             answer: Answer::Waiting(response),
-            pending: Bytes::new(),
+            messages: Deframer::default(),
         })
     }
 }
@@ -199,7 +199,7 @@ enum Answer {
 pub struct Stream {
     send: SendStream<Bytes>,
     answer: Answer,
-    pending: Bytes,
+    messages: Deframer,
 }
 
 impl Stream {
@@ -219,7 +219,7 @@ impl Stream {
     /// [`Status`] if the server has ended the call with another code.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         loop {
-            if let Some(message) = take_message(&mut self.pending) {
+            if let Some(message) = self.messages.next() {
                 return Ok(Some(message));
             }
             let Some(body) = self.body().await? else {
@@ -229,7 +229,7 @@ impl Stream {
                 Some(chunk) => {
                     let chunk = chunk?;
                     body.flow_control().release_capacity(chunk.len())?;
-                    self.pending = join(std::mem::take(&mut self.pending), chunk);
+                    self.messages.chunk = chunk;
                 }
                 None => {
                     let trailers = poll_fn(|context| body.poll_trailers(context)).await?;
@@ -258,25 +258,41 @@ impl Stream {
     }
 }
 
-fn take_message(pending: &mut Bytes) -> Option<Bytes> {
-    let prefix = pending.get(..PREFIX_BYTES)?;
-    let length = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
-    if pending.len() < PREFIX_BYTES + length {
-        return None;
-    }
-    pending.advance(PREFIX_BYTES);
-    Some(pending.split_to(length))
+/// Cuts messages out of a stream's chunks. Only a message that spans chunks is copied, and only once.
+#[derive(Default)]
+struct Deframer {
+    /// The begin of a message from earlier chunks.
+    begun: Vec<u8>,
+    /// What is left of the last chunk.
+    chunk: Bytes,
 }
 
-/// Appends a chunk to an incomplete message. Copies rarely, because most chunks contain complete messages.
-fn join(rest: Bytes, chunk: Bytes) -> Bytes {
-    if rest.is_empty() {
-        return chunk;
+impl Deframer {
+    /// Returns the next message. After `None`, the chunk is used up.
+    fn next(&mut self) -> Option<Bytes> {
+        if self.begun.is_empty() && self.chunk.len() >= framed_bytes(&self.chunk) {
+            let framed = self.chunk.split_to(framed_bytes(&self.chunk));
+            return Some(framed.slice(PREFIX_BYTES..));
+        }
+        loop {
+            let missing = framed_bytes(&self.begun) - self.begun.len();
+            if missing == 0 {
+                return Some(Bytes::from(std::mem::take(&mut self.begun)).slice(PREFIX_BYTES..));
+            }
+            if self.chunk.is_empty() {
+                return None;
+            }
+            self.begun.reserve(missing);
+            let part = self.chunk.split_to(missing.min(self.chunk.len()));
+            self.begun.extend_from_slice(&part);
+        }
     }
-    let mut joined = BytesMut::with_capacity(rest.len() + chunk.len());
-    joined.extend_from_slice(&rest);
-    joined.extend_from_slice(&chunk);
-    joined.freeze()
+}
+
+/// The length of the first message with its prefix, or that of the prefix while it is incomplete.
+fn framed_bytes(bytes: &[u8]) -> usize {
+    let prefix = bytes.first_chunk::<PREFIX_BYTES>();
+    PREFIX_BYTES + prefix.map_or(0, |[_, length @ ..]| u32::from_be_bytes(*length) as usize)
 }
 
 fn check_status(headers: Option<&HeaderMap>) -> Result<()> {

@@ -1,0 +1,165 @@
+"""Members and clusters that keystead-bench drives: what `compare`, `kubernetes` and `size` share."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from member import QUOTA_BYTES, ROOT, Member, build_oracle, peer_urls
+
+# What keystead-bench prints.
+Report = dict[str, Any]
+
+LEADER_TIMEOUT_SECS = 60
+# The time in which a load that runs beside other work connects and warms up.
+HEAD_START_SECS = 1
+
+
+def built(name: str, variable: str) -> str:
+    """The path of one of our programs, which the environment may set."""
+    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+    program = Path(os.environ.get(variable, target / "dist" / name))
+    if not program.exists():
+        sys.exit(f"{program} is missing; run: cargo build --profile dist -p keystead -p keystead-bench")
+    return str(program)
+
+
+def commands(with_etcd: bool = True) -> dict[str, list[str]]:
+    """The commands that start the servers, by name."""
+    binary = built("keystead", "KEYSTEAD_BIN")
+    ours = {"Keystead": [binary] if Path(binary).name == "etcd" else [binary, "serve"]}
+    return {"etcd": [str(build_oracle() / "etcd")]} | ours if with_etcd else ours
+
+
+def generator(targets: list["Server"], measured: list["Server"], *arguments: str) -> list[str]:
+    """The command that calls `targets`, and reports what the processes of `measured` have used."""
+    endpoints = ",".join(server.endpoint for server in targets)
+    pids = [f"--pid={server.pid}" for server in measured]
+    return [built("keystead-bench", "KEYSTEAD_BENCH_BIN"), "--json", f"--endpoint={endpoints}", *pids, *arguments]
+
+
+def report_of(command: list[str]) -> Report:
+    report: Report = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
+    return report
+
+
+class Server(Member):
+    """A member that keystead-bench drives."""
+
+    def start(self) -> float:
+        """Starts the member. Returns the seconds until it answers a linearizable read."""
+        begin = time.monotonic()
+        self.launch()
+        self.wait_until_ready()
+        return time.monotonic() - begin
+
+    def wait_until_ready(self) -> None:
+        with subprocess.Popen(generator([self], [], "do", "ready"), stdout=subprocess.PIPE) as reader:
+            while self.is_running() and reader.returncode is None:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    reader.communicate(timeout=1)
+            reader.kill()
+        if reader.returncode != 0:
+            sys.exit(f"{self.name} did not start; the end of its log:\n{self.log_end()}")
+
+    def act(self, action: str) -> Report:
+        return report_of(generator([self], [], "do", action))
+
+    def load(self, *arguments: str) -> Report:
+        return report_of(generator([self], [self], *arguments))
+
+    @contextlib.contextmanager
+    def meanwhile(self, *arguments: str) -> Iterator[Report]:
+        """Runs a workload during the block. The report is filled when the block ends."""
+        command = generator([self], [self], "run", *arguments, "--until-eof")
+        report: Report = {}
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+            time.sleep(HEAD_START_SECS)
+            yield report
+            output, _ = process.communicate()
+        if process.returncode != 0:
+            raise subprocess.CalledProcessError(process.returncode, command)
+        report.update(json.loads(output))
+
+
+class Cluster:
+    """A cluster of one program on this machine."""
+
+    def __init__(
+        self,
+        name: str,
+        command: list[str],
+        scratch: Path,
+        size: int,
+        identity: tuple[str, str] | None = None,
+        quota_bytes: int = QUOTA_BYTES,
+    ) -> None:
+        self.name = name
+        peers = peer_urls(name, size)
+        self.members = [Server(member, command, scratch, peers, identity, quota_bytes) for member in peers]
+
+    def start(self) -> None:
+        for member in self.members:
+            member.launch()
+        for member in self.members:
+            member.wait_until_ready()
+
+    def kill(self) -> None:
+        for member in self.members:
+            member.kill()
+
+    def cpu_secs(self) -> float:
+        return sum(member.cpu_secs() for member in self.members)
+
+    def leader(self) -> Server:
+        """Waits for a leader and returns it."""
+        deadline = time.monotonic() + LEADER_TIMEOUT_SECS
+        while time.monotonic() < deadline:
+            for member in self.members:
+                if member.act("status")["leads"]:
+                    return member
+            time.sleep(0.05)
+        sys.exit(f"{self.name} has no leader")
+
+    def load(self, *arguments: str, leader_only: bool = False) -> Report:
+        """Runs a load through the leader or all members. The reported CPU is that of all members."""
+        return report_of(generator([self.leader()] if leader_only else self.members, self.members, *arguments))
+
+    def kill_leader(self) -> float:
+        """Kills the leader and restarts it. Returns the seconds until another member answered a write."""
+        leader = self.leader()
+        survivor = next(member for member in self.members if member is not leader)
+        begin = time.monotonic()
+        leader.stop(signal.SIGKILL)
+        survivor.act("writable")
+        elapsed = time.monotonic() - begin
+        leader.start()
+        return elapsed
+
+
+@contextlib.contextmanager
+def new_cluster(
+    name: str, command: list[str], parent: str | None, size: int = 1, quota_bytes: int = QUOTA_BYTES
+) -> Iterator[Cluster]:
+    """A cluster that serves during the block. Its files are below `parent`, and are removed afterwards."""
+    with tempfile.TemporaryDirectory(prefix="keystead-bench-", dir=parent) as scratch:
+        cluster = Cluster(name, command, Path(scratch), size, quota_bytes=quota_bytes)
+        try:
+            cluster.start()
+            yield cluster
+        finally:
+            cluster.kill()
+
+
+def without_errors(report: Report) -> Report:
+    """Ends the script if calls have failed, because their figures would mislead."""
+    if report["errors"]:
+        sys.exit(f"{report['errors']} calls failed")
+    return report
