@@ -129,6 +129,7 @@ impl RunningMember {
         config: Config,
         mut interrupted: watch::Receiver<bool>,
     ) -> Result<Self, StartError> {
+        keystead_platform::reuse_freed_memory();
         for certificate in &config.self_signed {
             let made = certificate.ensure();
             made.map_err(|error| StartError::Tls("the generated certificate", error))?;

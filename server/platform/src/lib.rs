@@ -6,6 +6,7 @@
 
 mod clock;
 mod files;
+mod memory;
 #[cfg_attr(target_os = "linux", path = "linux.rs")]
 #[cfg_attr(target_os = "macos", path = "macos.rs")]
 mod os;
@@ -20,6 +21,7 @@ pub use files::{
     SYNCHRONOUS_WRITES_ARE_DURABLE, abandon_pipe, allocate, drop_cached_pages, overwrite_in_place,
     reserve, sync_all, sync_data, sync_dir,
 };
+pub use memory::reuse_freed_memory;
 pub use process::{
     lower_priority, open_file_limit, process_usage, raise_open_file_limit, stop_with_this_thread,
 };
