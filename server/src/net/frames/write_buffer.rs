@@ -110,8 +110,16 @@ impl Socket {
         }
     }
 
-    /// Ready when everything has been written.
+    /// Ready when everything has been written. Frees most of the buffer then.
     fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_make_room(cx))?;
+        self.held.shrink_to(KEPT_BYTES);
+        // TLS may hold bytes that are not written to its socket yet.
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    /// Ready when the stream has taken everything.
+    fn poll_make_room(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.sent < self.held.len() {
             let unsent = &self.held[self.sent..];
             match ready!(Pin::new(&mut self.stream).poll_write(cx, unsent))? {
@@ -121,9 +129,7 @@ impl Socket {
         }
         self.sent = 0;
         self.held.clear();
-        self.held.shrink_to(KEPT_BYTES);
-        // TLS may hold bytes that are not written to its socket yet.
-        Pin::new(&mut self.stream).poll_flush(cx)
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -154,9 +160,14 @@ impl AsyncWrite for BufferedSocket {
     ) -> Poll<io::Result<usize>> {
         let mut socket = self.0.borrow_mut();
         if socket.held.len() + bytes.len() > HELD_BYTES {
-            ready!(socket.poll_drain(cx))?;
+            ready!(socket.poll_make_room(cx))?;
         }
         let taken = &bytes[..bytes.len().min(HELD_BYTES)];
+        if taken.len() > KEPT_BYTES {
+            // A buffer that grows in steps would move a large answer several times.
+            let room = HELD_BYTES.saturating_sub(socket.held.len());
+            socket.held.reserve_exact(room);
+        }
         socket.held.extend_from_slice(taken);
         socket.answers.read(taken);
         Poll::Ready(Ok(taken.len()))
