@@ -12,6 +12,7 @@
 //! As in etcd, a compaction that begins before the previous one has finished leaves no hash, and a restart forgets all
 //! hashes.
 
+use keystead_checksum::{crc32c, crc32c_append, crc32c_combine};
 use parking_lot::Mutex;
 
 use crate::env::Snapshot;
@@ -70,6 +71,7 @@ enum OlderRows {
     /// The newer rows must be hashed first.
     Pending,
     Hashing {
+        /// Needed only if no row is visible, so it ends at the first visible row.
         all: RowsHash,
         visible: RowsHash,
     },
@@ -86,14 +88,14 @@ struct RowsHash {
 impl RowsHash {
     fn add(&mut self, revision: Revision, header: Header, payload: &[u8]) {
         let key = bucket_key(revision, header.tombstone);
-        self.hash = crc32c::crc32c_append(self.hash, &key);
-        self.hash = crc32c::crc32c_append(self.hash, payload);
+        self.hash = crc32c_append(self.hash, &key);
+        self.hash = crc32c_append(self.hash, payload);
         self.bytes += key.len() + payload.len();
     }
 
     fn then(self, next: Self) -> Self {
         Self {
-            hash: crc32c::crc32c_combine(self.hash, next.hash, next.bytes),
+            hash: crc32c_combine(self.hash, next.hash, next.bytes),
             bytes: self.bytes + next.bytes,
         }
     }
@@ -172,11 +174,13 @@ impl CompactionHash {
             if header.tombstone {
                 return Ok(true);
             }
-            all.add(revision, header, payload);
-            if self.replaced.last() == Some(&revision) {
-                self.replaced.pop();
-            } else {
+            if self.replaced.last() != Some(&revision) {
                 visible.add(revision, header, payload);
+                return Ok(true);
+            }
+            self.replaced.pop();
+            if visible.bytes == 0 {
+                all.add(revision, header, payload);
             }
             Ok(true)
         })?;
@@ -194,7 +198,7 @@ impl CompactionHash {
             return;
         };
         let bucket = RowsHash {
-            hash: crc32c::crc32c(BUCKET),
+            hash: crc32c(BUCKET),
             bytes: BUCKET.len(),
         };
         kept.add(HashKv {

@@ -3,6 +3,7 @@
 //! It is one record so that its parts always agree (see docs/storage-format.md).
 
 use bytes::Bytes;
+use keystead_checksum::crc32c;
 
 use crate::{Revision, StorageError};
 
@@ -81,7 +82,7 @@ impl DurableState {
         out.extend_from_slice(&self.position.to_be_bytes());
         out.push(self.applied.is_some().into());
         out.extend_from_slice(self.applied.as_deref().unwrap_or_default());
-        let crc = crc32c::crc32c(&out[HEAD_BYTES..]);
+        let crc = crc32c(&out[HEAD_BYTES..]);
         out[4..HEAD_BYTES].copy_from_slice(&crc.to_be_bytes());
         out
     }
@@ -93,7 +94,7 @@ impl DurableState {
             return Err(DurableError::Newer(format));
         }
         let crc = u32::from_be_bytes(take(&mut rest)?);
-        if format != FORMAT || crc32c::crc32c(rest) != crc {
+        if format != FORMAT || crc32c(rest) != crc {
             return Err(DurableError::Damaged);
         }
         let mut number = || Ok::<_, DurableError>(i64::from_be_bytes(take(&mut rest)?));

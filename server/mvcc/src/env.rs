@@ -5,7 +5,7 @@
 //! without notice.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::ops::Bound;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -15,8 +15,10 @@ use std::thread;
 
 use bytes::Bytes;
 use heed::{
-    CommitOrAbort, EnvFlags, EnvOpenOptions, FlagSetMode, PutFlags, RoTxn, RwTxn, WithoutTls,
+    CommitOrAbort, EnvFlags, EnvOpenOptions, FlagSetMode, PutFlags, ReservedSpace, RoTxn, RwTxn,
+    WithoutTls,
 };
+use keystead_checksum::{crc32c, crc32c_append};
 use keystead_platform as platform;
 
 use crate::durable_state::{DurableError, DurableState};
@@ -244,6 +246,7 @@ impl Environment {
             env: self,
             scratch: Vec::new(),
             touched_bytes: 0,
+            appended: None,
         })
     }
 
@@ -284,7 +287,7 @@ impl Environment {
 
 /// LMDB's pages have no checksum, so each table entry has one.
 fn table_checksum(key: &[u8], value: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(key), value)
+    crc32c_append(crc32c(key), value)
 }
 
 impl Drop for Environment {
@@ -416,18 +419,43 @@ pub(crate) struct WriteTxn<'e> {
     scratch: Vec<u8>,
     /// About how many bytes the commit will write.
     touched_bytes: u64,
+    /// The key of the last row that this transaction appended.
+    appended: Option<[u8; row::REVISION_BYTES]>,
 }
 
 impl WriteTxn<'_> {
     /// Appends a row, which must be newer than all stored rows.
     pub(crate) fn append(&mut self, row: &Row) -> Result<(), StorageError> {
-        row.encode(&mut self.scratch);
-        let key = row::revision_key(row.revision);
-        self.touched_bytes += (key.len() + self.scratch.len()) as u64;
-        Ok(self
-            .env
-            .history
-            .put_with_flags(&mut self.txn, PutFlags::APPEND, &key, &self.scratch)?)
+        let (history, key) = (self.env.history, row::revision_key(row.revision));
+        // LMDB refuses such a row too, but heed would then read a value that does not exist.
+        let is_newest = match self.appended {
+            Some(newest) => newest < key,
+            None => history
+                .last(&self.txn)?
+                .is_none_or(|(newest, _)| newest < &key[..]),
+        };
+        if !is_newest {
+            let revision = row.revision;
+            let refusal =
+                format!("the row of revision {revision} is not newer than all stored rows");
+            return Err(StorageError::Lmdb(refusal));
+        }
+        row.encode_header(&mut self.scratch);
+        let bytes = self.scratch.len() + row.payload.len();
+        self.touched_bytes += (key.len() + bytes) as u64;
+        let fill = |page: &mut ReservedSpace<'_>| {
+            page.write_all(&self.scratch)?;
+            page.write_all(&row.payload)
+        };
+        history.get_or_put_reserved_with_flags(
+            &mut self.txn,
+            PutFlags::APPEND,
+            &key,
+            bytes,
+            fill,
+        )?;
+        self.appended = Some(key);
+        Ok(())
     }
 
     /// Removes the row of `revision`. Returns whether it existed.

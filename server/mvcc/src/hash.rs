@@ -11,6 +11,8 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
+use keystead_checksum::{crc32c, crc32c_append};
+
 use crate::compaction_pin::CompactionPin;
 use crate::hash_bytes::{BUCKET, bucket_key};
 use crate::row::Header;
@@ -46,7 +48,7 @@ impl Store {
         if revision < 0 {
             // As in etcd, the hash of no rows.
             return Ok(HashKv {
-                hash: crc32c::crc32c(BUCKET),
+                hash: crc32c(BUCKET),
                 compact_revision: compacted,
                 hash_revision: revision,
             });
@@ -58,7 +60,7 @@ impl Store {
             compacted
         };
         let superseded = self.superseded(compacted, visible_at, &pin)?;
-        let mut hash = crc32c::crc32c(BUCKET);
+        let mut hash = crc32c(BUCKET);
         self.each_row(
             Revision::new(0, 0),
             upto,
@@ -67,8 +69,8 @@ impl Store {
                 if revision.main > compacted
                     || is_included(revision, header, compacted, &superseded)
                 {
-                    hash = crc32c::crc32c_append(hash, &bucket_key(revision, header.tombstone));
-                    hash = crc32c::crc32c_append(hash, payload);
+                    hash = crc32c_append(hash, &bucket_key(revision, header.tombstone));
+                    hash = crc32c_append(hash, payload);
                 }
             },
         )?;

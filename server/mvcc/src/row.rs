@@ -4,6 +4,7 @@
 //! checksum is reported and never served.
 
 use bytes::Bytes;
+use keystead_checksum::{crc32c, crc32c_append};
 
 use crate::Revision;
 
@@ -58,8 +59,8 @@ impl Row {
         self.payload.len() + ROW_OVERHEAD_BYTES
     }
 
-    /// Encodes the row's stored value into `out`, which is cleared first.
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+    /// Encodes what precedes the payload in the row's stored value into `out`, which is cleared first.
+    pub(crate) fn encode_header(&self, out: &mut Vec<u8>) {
         out.clear();
         let previous = if self.previous.is_some() {
             HAS_PREVIOUS
@@ -71,8 +72,8 @@ impl Row {
         if let Some(previous) = self.previous {
             out.extend_from_slice(&revision_key(previous));
         }
-        out.extend_from_slice(&self.payload);
-        let crc = checksum(&revision_key(self.revision), out[0], &out[HEADER_BYTES..]);
+        let crc = checksum(self.revision, out[0], &out[HEADER_BYTES..]);
+        let crc = crc32c_append(crc, &self.payload);
         out[1..HEADER_BYTES].copy_from_slice(&crc.to_be_bytes());
     }
 
@@ -96,7 +97,7 @@ impl Header {
         let damaged = DamagedRow { revision };
         let (head, body) = value.split_first_chunk::<HEADER_BYTES>().ok_or(damaged)?;
         let [flags, crc @ ..] = *head;
-        let sound = checksum(&revision_key(revision), flags, body) == u32::from_be_bytes(crc)
+        let sound = checksum(revision, flags, body) == u32::from_be_bytes(crc)
             || failpoint!(SkipRowChecksum);
         if !sound || flags & !(TOMBSTONE | HAS_PREVIOUS) != 0 {
             return Err(damaged);
@@ -139,9 +140,10 @@ pub(crate) fn revision_of(key: &[u8; REVISION_BYTES]) -> Revision {
     }
 }
 
-fn checksum(key: &[u8], flags: u8, body: &[u8]) -> u32 {
-    let crc = crc32c::crc32c_append(crc32c::crc32c(key), &[flags]);
-    crc32c::crc32c_append(crc, body)
+fn checksum(revision: Revision, flags: u8, body: &[u8]) -> u32 {
+    let mut front = [flags; REVISION_BYTES + 1];
+    front[..REVISION_BYTES].copy_from_slice(&revision_key(revision));
+    crc32c_append(crc32c(&front), body)
 }
 
 #[cfg(test)]
@@ -157,6 +159,13 @@ mod tests {
             tombstone,
             payload: Bytes::copy_from_slice(payload),
         }
+    }
+
+    fn stored(row: &Row) -> Vec<u8> {
+        let mut stored = Vec::new();
+        row.encode_header(&mut stored);
+        stored.extend_from_slice(&row.payload);
+        stored
     }
 
     #[test]
@@ -180,16 +189,14 @@ mod tests {
         fn a_row_decodes_to_what_was_encoded(main in 2i64.., tombstone: bool, before: Option<(u16, u32)>, payload: Vec<u8>) {
             let before = before.map(|(main, sub)| Revision { main: main.into(), sub });
             let row = row(main, before, tombstone, &payload);
-            let mut stored = Vec::new();
-            row.encode(&mut stored);
+            let stored = stored(&row);
             prop_assert_eq!(Row::decode(row.revision, &stored), Ok(row));
         }
 
         #[test]
         fn a_flipped_bit_is_detected(at: prop::sample::Index, payload: Vec<u8>) {
             let row = row(9, Some(Revision { main: 4, sub: 0 }), false, &payload);
-            let mut stored = Vec::new();
-            row.encode(&mut stored);
+            let mut stored = stored(&row);
             let bit = at.index(stored.len() * 8);
             stored[bit / 8] ^= 1 << (bit % 8);
             prop_assert_eq!(Row::decode(row.revision, &stored), Err(DamagedRow { revision: row.revision }));
@@ -198,8 +205,7 @@ mod tests {
 
     #[test]
     fn a_row_stored_under_another_revision_is_detected() {
-        let mut stored = Vec::new();
-        row(9, None, false, b"payload").encode(&mut stored);
+        let stored = stored(&row(9, None, false, b"payload"));
         assert!(Row::decode(Revision { main: 10, sub: 1 }, &stored).is_err());
     }
 }

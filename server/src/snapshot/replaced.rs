@@ -13,6 +13,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::Path;
 
+use keystead_checksum::crc32c;
 use keystead_mvcc::Revision;
 
 use super::buckets::FileRow;
@@ -135,7 +136,7 @@ impl KeyHasher {
 }
 
 fn part_of(key: &[u8], parts: usize) -> usize {
-    crc32c::crc32c(key) as usize % parts
+    crc32c(key) as usize % parts
 }
 
 fn rewound(written: BufWriter<File>) -> io::Result<BufReader<File>> {

@@ -3,6 +3,8 @@
 use std::env;
 use std::path::Path;
 
+use keystead_checksum::crc32c_append;
+
 use super::buckets::{FileRow, bucket};
 use super::progress::Progress;
 use super::replaced::Changes;
@@ -40,9 +42,9 @@ fn read(path: &Path, progress: &Progress) -> Result<FileStatus, FileProblem> {
     let mut changes = Changes::new(&dir, size_bytes)?;
     let (mut hash, mut revision) = (0, 0);
     for name in buckets.names() {
-        hash = crc32c::crc32c_append(hash, name.as_bytes());
+        hash = crc32c_append(hash, name.as_bytes());
         buckets.walk(name, |key, value| {
-            hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, key), value);
+            hash = crc32c_append(crc32c_append(hash, key), value);
             if name == bucket::KEY {
                 let row = FileRow::read(key, value)?;
                 revision = row.revision.main;

@@ -330,6 +330,24 @@ fn a_dropped_import_leaves_no_files() {
 }
 
 #[test]
+fn an_import_refuses_rows_that_are_out_of_order() {
+    // A repeated row and an older one, in the transaction of the newest row and in a later one.
+    for (flush_txn_bytes, again) in [(1 << 20, 5), (1 << 20, 2), (1, 5), (1, 2)] {
+        let mut harness = filled(Options {
+            flush_txn_bytes,
+            ..tiny()
+        });
+        let rows = [3, 5, again].map(|at| harness.model.rows[at].clone());
+        let export = harness.store.export().expect("exports");
+        let mut import = harness.flusher.begin_import().expect("begins");
+        let added = import.rows(rows);
+        let imported = added.and_then(|()| import.finish(export.cut(), &[]));
+        let error = imported.err().expect("refused").to_string();
+        assert!(error.contains("not newer than all stored rows"), "{error}");
+    }
+}
+
+#[test]
 fn an_export_resumes_at_the_receivers_revision() {
     let harness = filled(tiny());
     let mut export = harness.store.export().expect("exports");

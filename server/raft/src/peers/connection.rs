@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::BytesMut;
-use keystead_proto::peer::{Answer, Appended, Ask, Nothing, answer, ask};
+use bytes::Buf as _;
+use keystead_proto::peer::{Answer, Appended, Nothing, answer, ask};
 use keystead_storage::halt::halt;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
@@ -21,8 +21,8 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::connect::connect;
-use super::frame;
 use super::handshake::{HandshakeError, OTHER_CLUSTER};
+use super::outbox::Outbox;
 use super::socket::{OpenConnection, Socket};
 use super::translate;
 use super::{Purpose, Shared};
@@ -207,11 +207,11 @@ impl Waiter {
 /// and the rest must be flushed. The future can be dropped at any time.
 async fn write(
     writer: &mut WriteHalf<Box<dyn Socket>>,
-    out: &mut BytesMut,
+    out: &mut Outbox,
     unflushed: &mut bool,
     metrics: &PeerMetrics,
 ) -> io::Result<()> {
-    if !out.is_empty() {
+    if out.has_remaining() {
         let written = writer.write_buf(out).await?;
         metrics.sent_bytes.add(written as u64);
         *unflushed = true;
@@ -318,7 +318,7 @@ impl ConnectionTask {
         let mut exchange = Exchange {
             target: self.target,
             shared: self.shared.clone(),
-            out: BytesMut::new(),
+            out: Outbox::default(),
             waiters: HashMap::new(),
             last_received: Instant::now(),
             answer_timeout: self.purpose.answer_timeout(&self.shared.timing),
@@ -348,7 +348,7 @@ impl ConnectionTask {
 struct Exchange {
     target: u64,
     shared: Arc<Shared>,
-    out: BytesMut,
+    out: Outbox,
     waiters: HashMap<u64, Waiter>,
     last_received: Instant,
     /// The connection is given up if the peer owes an answer and sends nothing for this long.
@@ -378,12 +378,12 @@ impl Exchange {
                     Some(answer) => self.receive(answer)?,
                     None => return Ok(()),
                 },
-                command = commands.recv(), if self.out.len() < MAX_UNSENT_BYTES => match command {
+                command = commands.recv(), if self.out.remaining() < MAX_UNSENT_BYTES => match command {
                     Some(command) => self.put(command),
                     None => return Ok(()),
                 },
                 written = write(&mut writer, &mut self.out, &mut unflushed, &self.metrics),
-                    if unflushed || !self.out.is_empty() => written?,
+                    if unflushed || self.out.has_remaining() => written?,
                 _ = liveness_timer.tick() => self.check_liveness()?,
             }
         }
@@ -397,7 +397,7 @@ impl Exchange {
             Command::Call(what, answer) => {
                 let id = next(&self.last_id);
                 self.waiters.insert(id, Waiter::Call(answer));
-                self.write(id, what);
+                self.out.put(id, what);
             }
             Command::OpenLog(id, events) => {
                 self.waiters
@@ -406,15 +406,11 @@ impl Exchange {
             }
             // An append of a session that was opened on an earlier connection is dropped.
             Command::Append(id, request) if self.waiters.contains_key(&id) => {
-                self.write(id, ask::What::Append(translate::append(&request)));
+                self.out
+                    .put(id, ask::What::Append(translate::append(&request)));
             }
             Command::Append(..) => {}
         }
-    }
-
-    fn write(&mut self, id: u64, what: ask::What) {
-        let what = Some(what);
-        frame::put(&mut self.out, &Ask { id, what });
     }
 
     fn receive(&mut self, Answer { id, what }: Answer) -> io::Result<()> {
@@ -459,7 +455,7 @@ impl Exchange {
         if self.last_received.elapsed() > self.answer_timeout / 4 {
             let id = next(&self.last_id);
             self.waiters.insert(id, Waiter::Ping);
-            self.write(id, ask::What::Ping(Nothing {}));
+            self.out.put(id, ask::What::Ping(Nothing {}));
         }
         Ok(())
     }

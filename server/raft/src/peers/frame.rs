@@ -13,6 +13,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use keystead_checksum::{crc32c, crc32c_append};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
@@ -24,7 +25,7 @@ pub(crate) const HANDSHAKE_BYTES: usize = 64 << 10;
 /// The limit for any other message. The log is sent in messages of a few megabytes, but a single request may be as large as
 /// its own limit allows.
 pub(crate) const MAX_BYTES: usize = 1 << 30;
-/// The least room for one read.
+/// The least size of a new read buffer.
 const READ_BYTES: usize = 64 << 10;
 /// Shorter bodies are copied. Otherwise a small log entry would keep the whole read buffer in memory, and the next read
 /// would need another buffer.
@@ -40,8 +41,20 @@ pub(crate) fn put(out: &mut BytesMut, message: &impl Message) {
         .encode(out)
         .expect("room for the message was made just now");
     let (head, body) = out[begin..].split_at_mut(HEAD_BYTES);
-    head[..4].copy_from_slice(&(length as u32).to_le_bytes());
-    head[4..].copy_from_slice(&crc32c::crc32c(body).to_le_bytes());
+    head.copy_from_slice(&self::head(&[body]));
+}
+
+/// The bytes that precede a body, which is given in pieces.
+pub(super) fn head(body: &[impl AsRef<[u8]>]) -> [u8; HEAD_BYTES] {
+    let (mut length, mut crc) = (0, 0);
+    for piece in body.iter().map(AsRef::as_ref) {
+        length += piece.len() as u32;
+        crc = crc32c_append(crc, piece);
+    }
+    let mut head = [0; HEAD_BYTES];
+    head[..4].copy_from_slice(&length.to_le_bytes());
+    head[4..].copy_from_slice(&crc.to_le_bytes());
+    head
 }
 
 /// Reads frames from a connection.
@@ -87,7 +100,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 return M::decode(body).map(Some).map_err(invalid);
             }
             let missing = self.frame_bytes()?.saturating_sub(self.buffer.len());
-            self.buffer.reserve(missing.max(READ_BYTES));
+            // More room may move what was read so far, so a frame that fits is completed where it is.
+            if self.buffer.is_empty() || missing > self.buffer.capacity() - self.buffer.len() {
+                self.buffer.reserve(missing.max(READ_BYTES));
+            }
             let read = self.from.read_buf(&mut self.buffer).await?;
             if read > 0 {
                 if let Some(metrics) = &self.metrics {
@@ -122,7 +138,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             return Ok(None);
         }
         let (head, body) = self.buffer[..whole].split_at(HEAD_BYTES);
-        if crc32c::crc32c(body).to_le_bytes() != head[4..] {
+        if crc32c(body).to_le_bytes() != head[4..] {
             return Err(invalid("a message failed its checksum"));
         }
         if body.len() <= COPIED_BYTES {
@@ -142,7 +158,9 @@ fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt as _;
     use keystead_proto::peer::{Ask, Hello, ask};
+    use tokio::io::AsyncWriteExt as _;
 
     fn hello(from: u64) -> Hello {
         Hello {
@@ -168,9 +186,7 @@ mod tests {
         sent.iter().for_each(|message| put(&mut out, message));
         let (near, mut far) = tokio::io::duplex(1);
         let sending = tokio::spawn(async move {
-            tokio::io::AsyncWriteExt::write_all(&mut far, &out)
-                .await
-                .unwrap();
+            far.write_all(&out).await.unwrap();
         });
         let mut frames = FrameReader::new(near, HANDSHAKE_BYTES);
         for message in &sent {
@@ -195,6 +211,23 @@ mod tests {
             };
             assert_eq!(request.is_unique(), alone);
         }
+    }
+
+    #[tokio::test]
+    async fn a_large_message_that_arrives_in_parts_is_not_moved() {
+        let mut out = BytesMut::new();
+        let what = Some(ask::What::Request(vec![7; 4 * READ_BYTES].into()));
+        put(&mut out, &Ask { id: 1, what });
+        let (near, mut far) = tokio::io::duplex(out.len());
+        let mut frames = FrameReader::new(near, MAX_BYTES);
+        let mut places = Vec::new();
+        for part in out[..out.len() - 1].chunks(READ_BYTES / 4) {
+            far.write_all(part).await.unwrap();
+            assert!(frames.next::<Ask>().now_or_never().is_none());
+            places.push((frames.buffer.as_ptr(), frames.buffer.capacity()));
+        }
+        places.dedup();
+        assert_eq!(places.len(), 1);
     }
 
     #[tokio::test]

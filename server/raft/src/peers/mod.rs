@@ -25,6 +25,7 @@ pub(crate) mod frame;
 pub(crate) mod handshake;
 mod member_list;
 mod network;
+mod outbox;
 mod pings;
 mod snapshot_send;
 pub(crate) mod socket;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, Export, ReadError, Revision, Row};
 use keystead_proto::peer::{
     Answer, Ask, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
@@ -101,7 +102,7 @@ pub(super) async fn send(
         }
         for row in &rows {
             sent += 1;
-            digest = crc32c::crc32c_append(digest, &row.payload);
+            digest = crc32c_append(digest, &row.payload);
         }
         let rows = rows.into_iter().map(row).collect();
         let rows = ask::What::SnapshotRows(SnapshotRows { rows });

@@ -7,6 +7,7 @@
 use std::io;
 use std::time::Duration;
 
+use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, Import, Imported, Revision, Row, Table, TableEntry};
 use keystead_proto::peer::{
     Answer, Ask, Pong, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
@@ -133,7 +134,7 @@ async fn install(
                 let step: Vec<Row> = step.rows.into_iter().map(row).collect::<io::Result<_>>()?;
                 for row in &step {
                     rows += 1;
-                    digest = crc32c::crc32c_append(digest, &row.payload);
+                    digest = crc32c_append(digest, &row.payload);
                 }
                 partial = run_blocking(move || partial.add(step)).await??;
             }

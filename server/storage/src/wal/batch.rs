@@ -7,6 +7,7 @@ use std::io::IoSlice;
 use std::ops::Range;
 
 use bytes::Bytes;
+use keystead_checksum::{crc32c, crc32c_append};
 
 use super::entry::{Entry, EntryId};
 use super::record::{self, EntryDescription};
@@ -82,7 +83,7 @@ impl Header {
         put(64, &committed.term.to_le_bytes());
         put(72, &committed.leader.to_le_bytes());
         put(80, &committed.index.to_le_bytes());
-        let crc = crc32c::crc32c(&out[8..]);
+        let crc = crc32c(&out[8..]);
         out[4..8].copy_from_slice(&crc.to_le_bytes());
         (out, crc)
     }
@@ -91,7 +92,7 @@ impl Header {
     pub(super) fn decode(bytes: &[u8]) -> Option<(Header, u32)> {
         let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
         let crc = u32_at(bytes, 4);
-        if bytes[..4] != MAGIC || crc32c::crc32c(&bytes[8..]) != crc {
+        if bytes[..4] != MAGIC || crc32c(&bytes[8..]) != crc {
             return None;
         }
         let flags = u16_at(bytes, 62);
@@ -173,7 +174,7 @@ impl Builder {
         let Some(first) = entries.first() else { return };
         record::put_append(&mut self.records, first.id.index, entries.len() as u32);
         for (serial, entry) in (first_serial..).zip(entries) {
-            let (len, crc) = (entry.payload.len() as u32, crc32c::crc32c(&entry.payload));
+            let (len, crc) = (entry.payload.len() as u32, crc32c(&entry.payload));
             let EntryId {
                 term,
                 leader,
@@ -235,7 +236,7 @@ impl Builder {
 
     /// Completes `header` with sizes and CRCs. Returns its bytes, and its CRC for the next batch.
     pub(super) fn seal(&self, header: Header) -> ([u8; HEADER_BYTES], u32) {
-        let records_crc = crc32c::crc32c_append(crc32c::crc32c(&self.head), &self.records);
+        let records_crc = crc32c_append(crc32c(&self.head), &self.records);
         let records_len = (self.head.len() + self.records.len()) as u32;
         let opens_segment = !self.head.is_empty();
         Header {

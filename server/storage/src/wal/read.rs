@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use keystead_checksum::crc32c;
 
 use super::entry::{Entry, EntryId};
 use super::error::WalError;
@@ -141,7 +142,7 @@ fn read_run(
     for (id, location) in run {
         let payload =
             bytes.slice((location.offset - start) as usize..(location.end() - start) as usize);
-        if crc32c::crc32c(&payload) != location.crc {
+        if crc32c(&payload) != location.crc {
             return Err(WalError::Damaged {
                 index: id.index,
                 file: file(),

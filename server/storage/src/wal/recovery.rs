@@ -9,6 +9,7 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use keystead_checksum::crc32c;
 
 use super::batch::{HEADER_BYTES, Header, SECTOR_BYTES, VERSION};
 use super::entry::EntryId;
@@ -284,7 +285,7 @@ impl Scan<'_> {
             return Ok(false);
         };
         let (records, mut payloads) = split(batch, header);
-        if crc32c::crc32c(records) != header.records_crc {
+        if crc32c(records) != header.records_crc {
             return Ok(false);
         }
         for record in Records(records) {
@@ -295,7 +296,7 @@ impl Scan<'_> {
                 let Some((payload, rest)) = payloads.split_at_checked(entry.len as usize) else {
                     return Ok(false);
                 };
-                if crc32c::crc32c(payload) != entry.crc && !failpoint!(TakeTornTail) {
+                if crc32c(payload) != entry.crc && !failpoint!(TakeTornTail) {
                     return Ok(false);
                 }
                 payloads = rest;

@@ -2,6 +2,8 @@
 
 use std::io::Read;
 
+use keystead_checksum::crc32c;
+
 use super::CheckpointError::Damaged;
 use super::{
     CheckpointError, END, FIRST_PUT, FORMAT_VERSION, FRAME_HEAD_BYTES, HEAD, LEASED, OLDER, RUN,
@@ -60,7 +62,7 @@ pub(super) fn read_frame<'a>(
     if frame.len() != len as usize {
         return Err(Damaged("a frame is cut short"));
     }
-    if crc32c::crc32c(frame) != u32::from_le_bytes([c0, c1, c2, c3]) {
+    if crc32c(frame) != u32::from_le_bytes([c0, c1, c2, c3]) {
         return Err(Damaged("the CRC of a frame"));
     }
     Ok(Body(frame))

@@ -1,5 +1,7 @@
 //! Writes an index checkpoint, one frame per step.
 
+use keystead_checksum::crc32c;
+
 use super::{
     END, FIRST_PUT, FORMAT_VERSION, FRAME_HEAD_BYTES, HEAD, LEASED, OLDER, RUN, TOMBSTONE,
 };
@@ -93,7 +95,7 @@ impl Checkpoint {
 pub(super) fn close_frame(out: &mut [u8], start: usize) {
     let (head, body) = out[start..].split_at_mut(FRAME_HEAD_BYTES);
     head[..4].copy_from_slice(&(body.len() as u32).to_le_bytes());
-    head[4..].copy_from_slice(&crc32c::crc32c(body).to_le_bytes());
+    head[4..].copy_from_slice(&crc32c(body).to_le_bytes());
 }
 
 fn put_key(out: &mut Vec<u8>, before: &[u8], key: &[u8]) {

@@ -1,0 +1,175 @@
+//! The frames that wait for the socket of a connection to another member.
+//!
+//! Large log entries are not copied into a frame: the socket gets the log's own bytes, which all followers share. The
+//! frames are those of `frame.rs`, byte for byte.
+
+use std::collections::VecDeque;
+use std::io::IoSlice;
+
+use bytes::{Buf, Bytes, BytesMut};
+use keystead_proto::peer::{Append, Ask, ask};
+use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
+
+use super::frame;
+
+/// Entries up to this size are copied, which costs less than another slice in the write call.
+const COPIED_BYTES: usize = 4 << 10;
+
+// The numbers of the fields in peer.proto that lead to an entry's bytes.
+const ASK_APPEND: u32 = 2;
+const APPEND_ENTRIES: u32 = 4;
+const ENTRY_STORED: u32 = 2;
+
+/// The unsent bytes: first `pieces`, then `last`.
+#[derive(Default)]
+pub(super) struct Outbox {
+    /// No piece is empty.
+    pieces: VecDeque<Bytes>,
+    pieces_bytes: usize,
+    last: BytesMut,
+}
+
+impl Outbox {
+    /// Adds the frame of a request.
+    pub(super) fn put(&mut self, id: u64, what: ask::What) {
+        match what {
+            ask::What::Append(append) if append.encoded_len() > COPIED_BYTES => {
+                let body = encode_in_pieces(id, append);
+                self.last.extend_from_slice(&frame::head(&body));
+                let before = self.last.split().freeze();
+                for piece in [before].into_iter().chain(body) {
+                    self.pieces_bytes += piece.len();
+                    self.pieces.push_back(piece);
+                }
+            }
+            other => {
+                let what = Some(other);
+                frame::put(&mut self.last, &Ask { id, what });
+            }
+        }
+    }
+}
+
+/// Encodes the request for an append. Each large entry is a piece of its own, and no piece is empty.
+fn encode_in_pieces(id: u64, mut append: Append) -> Vec<Bytes> {
+    let (mut pieces, mut copied) = (Vec::new(), BytesMut::new());
+    Ask { id, what: None }.encode_raw(&mut copied);
+    begin_field(&mut copied, ASK_APPEND, append.encoded_len());
+    let entries = std::mem::take(&mut append.entries);
+    append.encode_raw(&mut copied);
+    for mut entry in entries {
+        begin_field(&mut copied, APPEND_ENTRIES, entry.encoded_len());
+        if entry.stored.len() <= COPIED_BYTES {
+            entry.encode_raw(&mut copied);
+            continue;
+        }
+        let stored = std::mem::take(&mut entry.stored);
+        entry.encode_raw(&mut copied);
+        begin_field(&mut copied, ENTRY_STORED, stored.len());
+        pieces.extend([copied.split().freeze(), stored]);
+    }
+    pieces.extend((!copied.is_empty()).then(|| copied.freeze()));
+    pieces
+}
+
+fn begin_field(out: &mut BytesMut, number: u32, length: usize) {
+    encode_key(number, WireType::LengthDelimited, out);
+    encode_varint(length as u64, out);
+}
+
+impl Buf for Outbox {
+    fn remaining(&self) -> usize {
+        self.pieces_bytes + self.last.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        self.pieces.front().map_or(&self.last[..], |piece| piece)
+    }
+
+    fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
+        let pieces = self.pieces.iter().map(|piece| &piece[..]);
+        let chunks = pieces.chain((!self.last.is_empty()).then_some(&self.last[..]));
+        let mut filled = 0;
+        for (slice, chunk) in slices.iter_mut().zip(chunks) {
+            *slice = IoSlice::new(chunk);
+            filled += 1;
+        }
+        filled
+    }
+
+    fn advance(&mut self, mut bytes: usize) {
+        while let Some(piece) = self.pieces.front_mut() {
+            let taken = bytes.min(piece.len());
+            piece.advance(taken);
+            self.pieces_bytes -= taken;
+            bytes -= taken;
+            if !piece.is_empty() {
+                return;
+            }
+            self.pieces.pop_front();
+        }
+        self.last.advance(bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keystead_proto::peer::{Entry, LogId, Nothing, Vote};
+
+    use super::*;
+
+    fn append(entries: &[Bytes]) -> ask::What {
+        let id = |index| Some(LogId { term: 3, index });
+        let entry = |(index, stored): (u64, &Bytes)| Entry {
+            id: id(index),
+            stored: stored.clone(),
+        };
+        ask::What::Append(Append {
+            vote: Some(Vote::default()),
+            prev: id(7),
+            committed: id(5),
+            entries: (8..).zip(entries).map(entry).collect(),
+        })
+    }
+
+    #[test]
+    fn the_bytes_equal_ordinary_frames_however_much_the_socket_takes() {
+        let [small, limit, large] =
+            [1, COPIED_BYTES, COPIED_BYTES + 1].map(|bytes| Bytes::from(vec![9; bytes]));
+        let requests = [
+            ask::What::Ping(Nothing {}),
+            append(&[large.clone(), large.clone()]),
+            append(&[small.clone(), large, limit.clone()]),
+            append(&[limit]),
+            append(&[small]),
+        ];
+        for step in [1, 7, 5000, usize::MAX] {
+            let (mut outbox, mut expected) = (Outbox::default(), BytesMut::new());
+            for (id, what) in (0..).zip(requests.clone()) {
+                outbox.put(id, what.clone());
+                let what = Some(what);
+                frame::put(&mut expected, &Ask { id, what });
+            }
+            let mut sent = Vec::<u8>::new();
+            while outbox.has_remaining() {
+                let mut slices = [IoSlice::new(&[]); 3];
+                let filled = outbox.chunks_vectored(&mut slices);
+                assert_eq!(slices[0].as_ptr(), outbox.chunk().as_ptr());
+                let before = sent.len();
+                sent.extend(slices[..filled].iter().flat_map(|it| it.iter()).take(step));
+                outbox.advance(sent.len() - before);
+            }
+            assert!(sent[..] == expected[..], "{step} bytes at a time");
+        }
+    }
+
+    #[test]
+    fn a_large_entry_is_not_copied() {
+        let entries = [Bytes::from(vec![9; 16 << 10])];
+        let mut outbox = Outbox::default();
+        outbox.put(1, append(&entries));
+        outbox.advance(outbox.remaining() - entries[0].len());
+        assert_eq!(outbox.chunk().as_ptr(), entries[0].as_ptr());
+    }
+}
