@@ -5,6 +5,7 @@
 //! - `chaos`: clusters under random faults; the histories of their clients are checked.
 //! - `client`: the Rust client, on Keystead and on etcd.
 //! - `cluster`: clusters as operators use them.
+//! - `cold`: a store that is not in the system's cache.
 //! - `command_line`: what the commands of `keystead` read from the standard input and from variables.
 //! - `conformance`: the same requests to etcd and Keystead, with equal answers.
 //! - `corruption`: members whose data differ from those of the others.
@@ -15,7 +16,7 @@
 //! - `power`: power cuts, disk errors and damaged files.
 //! - `replication`: continuous backups and standbys.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
-//! - `space`: a full disk.
+//! - `space`: a full disk, and automatic defragmentation.
 //! - `tls`: servers with certificates.
 //! - `upgrade`: members of older and newer releases.
 
@@ -24,6 +25,7 @@ mod bounds;
 mod chaos;
 mod client;
 mod cluster;
+mod cold;
 mod command_line;
 mod conformance;
 mod corruption;

@@ -34,6 +34,7 @@ pub mod net;
 pub mod offline;
 mod open_files;
 mod proposals;
+mod readers;
 mod role;
 mod rpc;
 mod running_member;

@@ -9,10 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, ResponseHeader};
+use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, RangeRequest, ResponseHeader};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
-use keystead_state::{Outcome, Reader, Refusal};
+use keystead_state::{Outcome, RangeAnswer, Reader, Refusal, range};
 use keystead_traces::Traces;
 use prost::Message;
 use tokio::sync::watch;
@@ -22,6 +22,7 @@ use crate::config::Config;
 use crate::header::Headers;
 use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
+use crate::readers::Readers;
 
 /// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this
 /// one does.
@@ -37,6 +38,8 @@ pub struct LocalMember {
     pub reader: Reader,
     /// Proposes writes and provides linearizable reads.
     pub consensus: Consensus,
+    /// Runs the reads that are large or may wait for the disk.
+    pub(crate) readers: Readers,
     /// Verifies the tokens of clients.
     pub(crate) tokens: Arc<Tokens>,
     /// The counters of the server.
@@ -70,6 +73,13 @@ impl LocalMember {
     /// A response header with the current revision.
     pub fn header(&self) -> ResponseHeader {
         self.headers.at(self.reader.store().current())
+    }
+
+    /// Reads a range of the applied state, on a reader thread if it may wait for the disk.
+    pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeAnswer, Refusal> {
+        let store = self.reader.store().clone();
+        let read = move || range::range(&store, &request);
+        self.readers.read(read).await
     }
 
     /// Creates the log record of a request. `payload` is the encoded message.

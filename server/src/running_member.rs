@@ -30,6 +30,7 @@ use crate::local_member::LocalMember;
 use crate::member_changes::{self, QueuedChange};
 use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
+use crate::readers::Readers;
 use crate::service::{Services, rpcs};
 use crate::snapshot::{RestoreError, adopt};
 use crate::standby::Standby;
@@ -216,6 +217,7 @@ impl RunningMember {
             config,
             headers,
             reader,
+            readers: Readers::new(),
             consensus: consensus.clone(),
             was_current: AtomicBool::new(false),
             stopping,

@@ -12,6 +12,8 @@ PROCESS_MADVISE = 440
 MADV_PAGEOUT = 21
 # The system call takes less than 2 GiB at a time.
 STEP_BYTES = 1 << 30
+# Keystead locks LMDB's two meta pages through a mapping of at most this size, which cannot be paged out.
+LOCKED_BYTES = 64 << 10
 # The store's file in etcd and in Keystead.
 STORE_FILES = ("member/snap/db", "**/data.mdb")
 
@@ -47,6 +49,8 @@ def page_out(pid: int, file: Path, size_bytes: int) -> None:
             if not line.endswith(f" {file}"):
                 continue
             start, end = (int(address, 16) for address in line.split()[0].split("-"))
+            if end - start <= LOCKED_BYTES:
+                continue
             end = min(end, start + size_bytes)
             for step in range(start, end, STEP_BYTES):
                 span = (ctypes.c_size_t * 2)(step, min(STEP_BYTES, end - step))

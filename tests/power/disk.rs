@@ -1,8 +1,11 @@
-//! A member whose data directory is on a file system that loses unsynced data in a power cut. Used by `cuts`, `faults` and `chaos`.
+//! A member whose data directory is on a file system that loses unsynced data in a power cut. Used by `cuts`, `faults`, `chaos`,
+//! `cold` and `space`.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
-use keystead_lossyfs::{LossyFs, Mounted};
+use keystead_lossyfs::{HeldReads, LossyFs, Mounted};
 use keystead_tests::Server;
 use tempfile::TempDir;
 
@@ -38,6 +41,14 @@ impl LossyDirectory {
     /// The data directory. It is below the mount's root, so that a cut can also lose the directory itself.
     pub fn data(&self) -> PathBuf {
         self.at.path().join("member/data")
+    }
+
+    /// Keeps the reads of the store's file waiting.
+    pub fn hold_store_reads(&self) -> HeldReads {
+        let store = self.data().join("member/store");
+        let env = fs::read_to_string(store.join("CURRENT")).expect("the store has it");
+        let file = store.join(env.trim()).join("data.mdb").metadata();
+        self.disk.hold_reads(file.expect("the store has it").ino())
     }
 
     /// Cuts the power of the disk: it keeps synced data and a part of the rest, which `seed` determines. The member must be dead.

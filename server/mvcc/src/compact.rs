@@ -21,6 +21,7 @@ use crate::durable_state::DurableState;
 use crate::env::Snapshot;
 use crate::flush::{FlushError, Flusher};
 use crate::pacing::Pacer;
+use crate::read_ahead;
 use crate::shared::{KEYS_PER_LOCK, SealedEntry};
 use crate::{DamagedRow, KeyValueRef, ReadError, Revision};
 
@@ -31,6 +32,9 @@ const READS_PER_REMOVAL: usize = 16;
 /// log waits for that. Ten thousand rows that lie close together use fewer pages.
 const STEP_PAGES_MAX: usize = 2048;
 const ROWS_PER_PAGE: i64 = 16;
+
+/// Once removals wait for the disk, the pages of this many are read together.
+const REMOVALS_AHEAD: usize = 64;
 
 /// Rows that are hashed before the next pause.
 const HASHES_PER_PAUSE: usize = 1024;
@@ -209,9 +213,16 @@ impl Flusher {
         let mut txn = env.write_txn()?;
         let mut deleted = 0;
         let mut pacer = Pacer::start();
-        for &revision in &step.superseded {
-            deleted += u64::from(txn.remove(revision)?);
-            pacer.pause();
+        let mut is_cold = false;
+        for revisions in step.superseded.chunks(REMOVALS_AHEAD) {
+            is_cold = is_cold || read_ahead::has_waited();
+            if is_cold {
+                read_ahead::removals(&env.snapshot()?, revisions);
+            }
+            for &revision in revisions {
+                deleted += u64::from(txn.remove(revision)?);
+                pacer.pause();
+            }
         }
         let mut durable = DurableState {
             compaction_cursor: step.next,

@@ -2,20 +2,26 @@
 //!
 //! ```text
 //! begin     pins physical compaction, so that no row is removed during the copy
-//! copy      runs on any thread; flushes continue into the old environment
+//! copy      runs on any thread; flushes continue into the old environment, and most of their rows are copied too
 //! finish    writes the rows flushed since, and all tables, then switches `CURRENT` and the readers
 //! ```
 //! Readers wait only while one pointer is replaced. The old environment is removed after its last reader.
 
+use std::io;
 use std::sync::Arc;
 
 use crate::compaction_pin::CompactionPin;
 use crate::counters::AtomicCounters;
 use crate::durable_state::DurableState;
-use crate::env::{EnvNumber, Environment, Snapshot};
+use crate::env::{self, EnvNumber, Environment, Snapshot};
 use crate::flush::{FlushError, Flusher};
+use crate::read_ahead::CopyAhead;
 use crate::store_dir;
 use crate::{ReadError, Revision, Row, StorageError};
+
+/// How often the copying thread adds the rows that were flushed meanwhile. Each round leaves less for the flusher, which
+/// flushes nothing while it adds the rest.
+const CATCH_UP_ROUNDS: usize = 8;
 
 /// A defragmentation that has begun. [`copy`](Self::copy) makes the copy.
 pub struct Defragment {
@@ -70,12 +76,13 @@ impl Flusher {
     /// kind. The old environment is still in place.
     pub fn finish_defragment(&mut self, copied: Copied) -> Result<Defragmented, FlushError> {
         let Copied { env, pin } = copied;
-        let old = self.env();
-        let before_bytes = old.sizes()?.0;
-        self.catch_up(&old, &env)?;
+        // Only this thread breaks pins.
         if pin.is_broken() {
             return Err(FlushError::Overtaken);
         }
+        let old = self.env();
+        let before_bytes = old.sizes()?.0;
+        self.catch_up(&old, &env)?;
         store_dir::write(&self.shared.dir, env.number())?;
         env.keep();
         self.shared.state.write().env = env.clone();
@@ -93,33 +100,44 @@ impl Flusher {
 
     /// Writes to `new` what was flushed to `old` after the copy.
     fn catch_up(&self, old: &Arc<Environment>, new: &Arc<Environment>) -> Result<(), FlushError> {
-        let source = old.snapshot()?;
-        let mut durable = new
-            .snapshot()?
-            .durable()
-            .map_err(StorageError::from)?
-            .unwrap_or_else(DurableState::empty);
-        loop {
-            let rows = rows_after(
-                &source,
-                durable.revision,
-                self.shared.options.flush_txn_bytes,
-            )?;
-            let Some(last) = rows.last() else {
-                break;
-            };
-            durable.revision = last.revision.main;
-            let mut txn = new.write_txn()?;
-            for row in &rows {
-                txn.append(row)?;
-            }
-            txn.commit(&durable)?;
-        }
+        append_newer_rows(old, new, self.shared.options.flush_txn_bytes, || Ok(()))?;
         let mut txn = new.write_txn()?;
         txn.clear_tables()?;
+        let source = old.snapshot()?;
         source.walk_tables(|key, value| txn.set(key, Some(value)))?;
         Ok(txn.commit(&self.durable)?)
     }
+}
+
+/// Appends to `new` the rows that `old` has now and `new` lacks, in transactions of `txn_bytes`. Calls `check` before each.
+fn append_newer_rows(
+    old: &Arc<Environment>,
+    new: &Arc<Environment>,
+    txn_bytes: usize,
+    check: impl Fn() -> Result<(), FlushError>,
+) -> Result<(), FlushError> {
+    let (upto, mut durable) = (durable_state(old)?.revision, durable_state(new)?);
+    while durable.revision < upto {
+        let source = old.snapshot()?;
+        check()?;
+        let rows = rows_after(&source, durable.revision, txn_bytes)?;
+        drop(source);
+        let Some(last) = rows.last() else {
+            break;
+        };
+        durable.revision = last.revision.main;
+        let mut txn = new.write_txn()?;
+        for row in &rows {
+            txn.append(row)?;
+        }
+        txn.commit(&durable)?;
+    }
+    Ok(())
+}
+
+fn durable_state(env: &Arc<Environment>) -> Result<DurableState, StorageError> {
+    let durable = env.snapshot()?.durable()?;
+    Ok(durable.unwrap_or_else(DurableState::empty))
 }
 
 /// Reads whole revisions above `revision`, about `max_bytes` of them.
@@ -147,15 +165,60 @@ impl Defragment {
     /// Makes the copy. This may take minutes, and may run on any thread.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`]. The partial copy is removed.
+    /// [`FlushError::Overtaken`], [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Storage`]. The partial
+    /// copy is removed.
     pub fn copy(self) -> Result<Copied, FlushError> {
-        let dir = self.dir.join(self.number.name());
-        if let Err(error) = self.source.copy_to(&dir) {
-            let _ = std::fs::remove_dir_all(&dir);
-            return Err(error.into());
+        self.copy_while(|| true)
+    }
+
+    /// Like [`copy`](Self::copy), and asks `is_wanted` after every few megabytes at most.
+    ///
+    /// # Errors
+    /// Also [`FlushError::Cancelled`] when `is_wanted` returned false.
+    pub fn copy_while(self, is_wanted: impl Fn() -> bool) -> Result<Copied, FlushError> {
+        let check = || match (self.pin.is_broken(), is_wanted()) {
+            (true, _) => Err(FlushError::Overtaken),
+            (_, false) => Err(FlushError::Cancelled),
+            _ => Ok(()),
+        };
+        match self.write_copy(check) {
+            Ok(env) => {
+                env.retire();
+                Ok(Copied { env, pin: self.pin })
+            }
+            Err(error) => {
+                drop(self.pin);
+                let dir = self.dir.join(self.number.name());
+                while !env::free_space(&dir) {}
+                // If this fails, the next start removes the directory.
+                let _ = std::fs::remove_dir_all(&dir);
+                Err(error)
+            }
         }
+    }
+
+    fn write_copy(
+        &self,
+        check: impl Fn() -> Result<(), FlushError>,
+    ) -> Result<Arc<Environment>, FlushError> {
+        let (mut ahead, mut checked) = (CopyAhead::new(), Ok(()));
+        let dir = self.dir.join(self.number.name());
+        let copied = self.source.copy_to(&dir, |copied_bytes| {
+            checked = check();
+            if checked.is_err() {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
+            if let Ok(snapshot) = self.source.snapshot() {
+                ahead.reach(&snapshot, copied_bytes);
+            }
+            Ok(())
+        });
+        checked?;
+        copied?;
         let env = Arc::new(Environment::open(&self.dir, self.number, &self.options)?);
-        env.retire();
-        Ok(Copied { env, pin: self.pin })
+        for _ in 0..CATCH_UP_ROUNDS {
+            append_newer_rows(&self.source, &env, self.options.flush_txn_bytes, &check)?;
+        }
+        Ok(env)
     }
 }

@@ -23,6 +23,8 @@ use keystead_platform as platform;
 
 use crate::durable_state::{DurableError, DurableState};
 use crate::pacing;
+use crate::page_tree::PageTree;
+use crate::read_ahead::ScanAhead;
 use crate::row::{self, Header};
 use crate::storage_error::is_full;
 use crate::{DamagedRow, Options, ReadError, Revision, Row, StorageError, Table};
@@ -40,6 +42,7 @@ const COMMIT_OVERHEAD_PAGES: u64 = 256;
 const READER_TABLE_FILE: &str = "lock.mdb";
 const READER_SLOT_BYTES: u64 = 64;
 const READER_TABLE_HEADER_BYTES: u64 = 1024;
+const HISTORY: &str = "history";
 const DURABLE_KEY: &[u8] = b"durable";
 
 /// Whether an I/O error is really a full disk. LMDB reports a partly completed write as EIO, whatever the cause.
@@ -104,6 +107,13 @@ pub(crate) struct Environment {
     history: Database,
     tables: Database,
     meta: Database,
+    /// LMDB's unnamed database, which describes the others.
+    catalog: Database,
+    /// The data file, only for reading ahead.
+    file: File,
+    /// Every transaction begins by reading LMDB's two meta pages, while its thread holds the store's lock. If one came
+    /// from the disk, the writer would wait too, and all readers behind it. `None` if the process may not lock memory.
+    _meta_pages: Option<platform::LockedPages>,
     dir: PathBuf,
     number: EnvNumber,
     /// The size of the file's pages, which depends on the machine that created it. A change of one entry may write a whole page.
@@ -134,19 +144,25 @@ impl Environment {
         // holds the lock of the data directory, and heed refuses a second handle.
         let env = unsafe { open.flags(EnvFlags::NO_READ_AHEAD).open(&dir)? };
         let txn = env.write_txn()?;
-        let (history, tables, meta) = env
+        let (history, tables, meta, catalog) = env
             .create_databases_and_commit(txn, |opener, txn| {
-                let history = opener.create_database(txn, Some("history"))?;
+                let history = opener.create_database(txn, Some(HISTORY))?;
                 let tables = opener.create_database(txn, Some("tables"))?;
                 let meta = opener.create_database(txn, Some("meta"))?;
-                Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit((history, tables, meta)))
+                let catalog = opener.create_database(txn, None)?;
+                let databases = (history, tables, meta, catalog);
+                Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(databases))
             })?
             .commit()
             .expect("the closure always commits");
         // LMDB syncs the file's content, but not its name in the directory.
         sync_dir(&dir)?;
-        let page_bytes = meta.stat(&*env.read_txn()?)?.page_size.into();
+        let page_bytes: u64 = meta.stat(&*env.read_txn()?)?.page_size.into();
+        let file = env.try_clone_inner_file()?;
         Ok(Self {
+            _meta_pages: platform::LockedPages::new(&file, 2 * page_bytes as usize).ok(),
+            file,
+            catalog,
             env,
             history,
             tables,
@@ -224,10 +240,7 @@ impl Environment {
     /// Frees part of the disk space of a retired environment without readers. Returns true when the environment may be
     /// dropped, which removes the rest.
     pub(crate) fn free_space(&self) -> bool {
-        let file = File::options().write(true).open(self.dir.join(DATA_FILE));
-        // A file that can't be truncated is removed at once.
-        file.and_then(|file| pacing::truncate(&file))
-            .unwrap_or(true)
+        free_space(&self.dir)
     }
 
     /// Begins a read transaction on the last commit.
@@ -263,8 +276,13 @@ impl Environment {
     }
 
     /// Writes a copy without free pages to `dir` and syncs it. LMDB would write as fast as it can, so it writes into a
-    /// pipe, and this function copies the pipe to the file with pauses.
-    pub(crate) fn copy_to(&self, dir: &Path) -> Result<(), StorageError> {
+    /// pipe, and this function copies the pipe to the file with pauses. Before each chunk it calls `progress` with the bytes
+    /// written so far; an error of that call ends the copy.
+    pub(crate) fn copy_to(
+        &self,
+        dir: &Path,
+        progress: impl FnMut(u64) -> io::Result<()>,
+    ) -> Result<(), StorageError> {
         fs::create_dir_all(dir)?;
         let file = File::create(dir.join(DATA_FILE))?;
         let (mut pages, pipe) = io::pipe()?;
@@ -274,7 +292,7 @@ impl Environment {
                 self.env
                     .copy_to_file(&mut pipe, heed::CompactionOption::Enabled)
             });
-            let written = pacing::copy(&mut pages, &file);
+            let written = pacing::copy(&mut pages, &file, progress);
             platform::abandon_pipe(pages);
             let copied = copying.join().expect("LMDB does not panic");
             // An error of the file may also have made LMDB's copy fail, so it is reported first.
@@ -283,6 +301,14 @@ impl Environment {
         platform::sync_all(&file)?;
         sync_dir(dir)
     }
+}
+
+/// Frees part of the data file in `dir`. Returns true when the rest may be removed at once.
+pub(crate) fn free_space(dir: &Path) -> bool {
+    let file = File::options().write(true).open(dir.join(DATA_FILE));
+    // A file that can't be truncated is removed at once.
+    file.and_then(|file| pacing::truncate(&file))
+        .unwrap_or(true)
 }
 
 /// LMDB's pages have no checksum, so each table entry has one.
@@ -312,16 +338,29 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Reads the row of `revision` and checks its checksum.
-    pub(crate) fn row(&self, revision: Revision) -> Result<Option<Row>, ReadError> {
+    /// Reads the row of `revision` and checks its checksum. `admit` gets the row's stored size before its bytes are
+    /// touched.
+    pub(crate) fn row(
+        &self,
+        revision: Revision,
+        admit: impl FnOnce(usize) -> Result<(), ReadError>,
+    ) -> Result<Option<Row>, ReadError> {
         let key = row::revision_key(revision);
         let value = self
             .env
             .history
             .get(&self.txn, &key)
             .map_err(StorageError::from)?;
+        admit(value.map_or(0, <[u8]>::len))?;
         let row = value.map(|value| Row::decode(revision, value)).transpose();
         row.map_err(|_| self.damaged(revision))
+    }
+
+    /// The pages of the history. `None` if there are none or they cannot be found.
+    pub(crate) fn page_tree(&self) -> Option<PageTree<'_>> {
+        let env = &self.env;
+        let record = env.catalog.get(&self.txn, HISTORY.as_bytes()).ok()??;
+        PageTree::new(&env.file, env.page_bytes, record)
     }
 
     /// Counts a damaged or missing row and returns the error for it.
@@ -346,6 +385,7 @@ impl Snapshot {
         );
         let range = (Bound::Included(&first[..]), Bound::Included(&last[..]));
         let mut before = None;
+        let mut ahead = ScanAhead::new(upto);
         for found in self
             .env
             .history
@@ -359,6 +399,7 @@ impl Snapshot {
             if before.replace(revision).is_some_and(|it| it >= revision) {
                 return Err(self.damaged(revision));
             }
+            ahead.reach(self, revision, value.len());
             let (header, payload) =
                 Header::decode(revision, value).map_err(|_| self.damaged(revision))?;
             if !each(revision, header, payload)? {

@@ -57,6 +57,9 @@ pub enum FlushError {
     /// Physical compaction removed rows while the store was copied. Try again.
     #[error("physical compaction removed rows while the store was copied")]
     Overtaken,
+    /// The caller stopped the copy of the store.
+    #[error("the copy of the store was cancelled")]
+    Cancelled,
     /// A stored row is damaged.
     #[error(transparent)]
     Corrupt(#[from] DamagedRow),
@@ -262,7 +265,7 @@ impl Flusher {
     }
 
     /// Removes replaced environments that have no readers left. A large one may take several calls.
-    pub(crate) fn remove_retired(&mut self) {
+    pub fn remove_retired(&mut self) {
         let is_kept = |env: &Arc<Environment>| Arc::strong_count(env) > 1 || !env.free_space();
         self.retired.retain(is_kept);
     }

@@ -19,6 +19,7 @@ use crate::durable_state::{DurableError, DurableState, FORMAT};
 use crate::env::{EnvNumber, Environment, Snapshot, sync_dir};
 use crate::flush::Flusher;
 use crate::index::Index;
+use crate::page_cache::PageCache;
 use crate::recent_rows::RecentRows;
 use crate::shared::{Shared, State};
 use crate::store_dir::{self, Pointer};
@@ -238,6 +239,7 @@ pub(crate) fn assemble(
         counters: AtomicCounters::after_start(rows),
         compaction_pins: Arc::new(CompactionPins::default()),
         kept_hashes: KeptHashes::default(),
+        page_cache: PageCache::default(),
         physically_compacted: durable.physically_compacted.into(),
         total_bytes: 0.into(),
         in_use_bytes: 0.into(),

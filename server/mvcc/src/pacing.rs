@@ -54,20 +54,28 @@ impl Pacer {
     }
 }
 
-/// Appends all of `from` to `file`, in chunks that are synced one by one.
+/// Appends all of `from` to `file`, in chunks that are synced one by one. Before each chunk it calls `progress` with the
+/// bytes written so far.
 ///
 /// # Errors
-/// The error of the read, the write or the sync. The file then contains a part.
-pub(crate) fn copy(from: &mut impl Read, file: &File) -> io::Result<()> {
+/// The error of `progress`, the read, the write or the sync. The file then contains a part.
+pub(crate) fn copy(
+    from: &mut impl Read,
+    file: &File,
+    mut progress: impl FnMut(u64) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut written_bytes = 0;
     let mut pacer = Pacer::start();
     let mut chunk = Vec::with_capacity(CHUNK_BYTES);
     loop {
+        progress(written_bytes)?;
         chunk.clear();
         let mut read = from.by_ref().take(CHUNK_BYTES as u64);
         if read.read_to_end(&mut chunk)? == 0 {
             return Ok(());
         }
         pacer.write_synced(file, &chunk)?;
+        written_bytes += chunk.len() as u64;
     }
 }
 
@@ -99,7 +107,7 @@ mod tests {
     fn a_paced_copy_is_complete() {
         let bytes: Vec<_> = (0..3 * CHUNK_BYTES + 7).map(|i| (i / 251) as u8).collect();
         let (mut file, mut copied) = (tempfile::tempfile().expect("a file"), Vec::new());
-        copy(&mut &bytes[..], &file).expect("copies");
+        copy(&mut &bytes[..], &file, |_| Ok(())).expect("copies");
         io::Seek::rewind(&mut file).expect("rewinds");
         file.read_to_end(&mut copied).expect("reads");
         assert!(copied == bytes);

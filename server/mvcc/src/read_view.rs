@@ -6,7 +6,6 @@
 
 use parking_lot::RwLockReadGuard;
 
-use crate::env::Snapshot;
 use crate::index::{Cursor, KeyRange};
 use crate::read::meta_of;
 use crate::shared::{KEYS_PER_LOCK, Shared, State};
@@ -158,29 +157,24 @@ impl<'a> ReadView<'a> {
         rows: &mut Vec<Row>,
     ) -> Result<(), ReadError> {
         let start = rows.len();
-        let mut snapshot = None;
-        for (at, &revision) in revisions.iter().enumerate() {
-            match self.recent(&state, revision) {
-                Some(row) => rows.push(row.clone()),
-                None => {
-                    snapshot = Some((at, state.env.snapshot()?));
-                    break;
-                }
-            }
-        }
-        let Some((from, snapshot)) = snapshot else {
+        let recent = |revision: &Revision| self.recent(&state, *revision).cloned();
+        rows.extend(revisions.iter().map_while(recent));
+        let revisions = &revisions[rows.len() - start..];
+        if revisions.is_empty() {
             return Ok(());
-        };
-        let recent: Vec<_> = revisions[from..]
-            .iter()
-            .map(|&revision| self.recent(&state, revision).cloned())
-            .collect();
+        }
+        let recent: Vec<_> = revisions.iter().map(recent).collect();
+        let stored = recent.iter().filter(|row| row.is_none()).count();
+        let mut reader = self.shared.page_cache.begin(stored)?;
+        let snapshot = state.env.snapshot()?;
         drop(state);
-        debug_assert_eq!(rows.len(), start + from);
-        for (row, &revision) in recent.into_iter().zip(&revisions[from..]) {
+        for (at, row) in recent.into_iter().enumerate() {
+            let revision = revisions[at];
             rows.push(match row {
                 Some(row) => row,
-                None => stored(&snapshot, revision)?,
+                None => reader
+                    .row(&snapshot, revision, &revisions[at + 1..])?
+                    .ok_or_else(|| snapshot.damaged(revision))?,
             });
         }
         Ok(())
@@ -284,10 +278,4 @@ fn newest_metas(
             true
         });
     found
-}
-
-fn stored(snapshot: &Snapshot, revision: Revision) -> Result<Row, ReadError> {
-    snapshot
-        .row(revision)?
-        .ok_or_else(|| snapshot.damaged(revision))
 }

@@ -17,6 +17,7 @@ use crate::compaction_pin::CompactionPins;
 use crate::counters::AtomicCounters;
 use crate::env::Environment;
 use crate::index::Index;
+use crate::page_cache::PageCache;
 use crate::recent_rows::RecentRows;
 use crate::{Options, Table};
 
@@ -34,6 +35,7 @@ pub(crate) struct Shared {
     pub counters: AtomicCounters,
     pub compaction_pins: Arc<CompactionPins>,
     pub kept_hashes: KeptHashes,
+    pub page_cache: PageCache,
     /// Physical compaction has removed all superseded rows up to this revision.
     pub physically_compacted: AtomicI64,
     /// The size of the data file and of its used pages at the last flush.

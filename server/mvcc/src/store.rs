@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use crate::page_cache::may_wait;
 use crate::read_view::ReadView;
 use crate::shared::{KEYS_PER_LOCK, Shared};
 use crate::{Counters, Meta, Page, Query, Read, ReadError, Revision, Row, Sizes, Table};
@@ -62,6 +63,7 @@ impl Store {
                 }
                 recent.for_each(|row| batch.push(row.revision, row.payload.len(), || row.clone()));
             } else {
+                may_wait()?;
                 let border = state.recent_rows.first();
                 let snapshot = state.env.snapshot()?;
                 drop(state);
@@ -96,9 +98,10 @@ impl Store {
         if revision.main >= state.recent_rows.first() {
             return Ok(state.recent_rows.get(revision).cloned());
         }
+        let mut reader = self.0.page_cache.begin(1)?;
         let snapshot = state.env.snapshot()?;
         drop(state);
-        snapshot.row(revision)
+        reader.row(&snapshot, revision, &[])
     }
 
     /// The entries of a small table at the published revision, in key order. Reads the whole table, so call it only at
@@ -161,6 +164,11 @@ impl Store {
             damaged_reads: before.damaged_reads + self.0.state.read().env.damaged_reads(),
             ..before
         }
+    }
+
+    /// How many reads of keys have waited for the disk since the store was opened.
+    pub fn cold_reads(&self) -> u64 {
+        self.0.page_cache.waits()
     }
 
     /// The newest durable revision: after a crash the store opens at this revision or a later one.

@@ -9,6 +9,9 @@ use crate::os;
 /// Whether a write to a file that was opened with `O_DSYNC` is durable. If not, a sync must follow it.
 pub const SYNCHRONOUS_WRITES_ARE_DURABLE: bool = os::SYNCHRONOUS_WRITES_ARE_DURABLE;
 
+/// Linux cuts a request to read ahead to the device's limit, which by default is this much.
+const READ_AHEAD_BYTES: u64 = 128 << 10;
+
 /// Makes the contents and the length of a file durable.
 ///
 /// # Errors
@@ -55,6 +58,17 @@ pub fn allocate(file: &File, size_bytes: u64) -> io::Result<()> {
 /// The system refused.
 pub fn drop_cached_pages(file: &File) -> io::Result<()> {
     os::drop_cached_pages(file)
+}
+
+/// Starts reading a part of a file into the system's cache, and does not wait for it. This is only advice, so it has no
+/// error.
+pub fn read_ahead(file: &File, offset: u64, size_bytes: u64) {
+    for from in (offset..offset.saturating_add(size_bytes)).step_by(READ_AHEAD_BYTES as usize) {
+        let left_bytes = size_bytes - (from - offset);
+        if os::read_ahead(file, from, left_bytes.min(READ_AHEAD_BYTES)).is_err() {
+            return;
+        }
+    }
 }
 
 /// Turns copy-on-write off for new files in a directory, so that reserved space stays reserved when it is overwritten. Does

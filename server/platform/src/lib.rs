@@ -6,6 +6,7 @@
 
 mod clock;
 mod files;
+mod locked_pages;
 mod memory;
 #[cfg_attr(target_os = "linux", path = "linux.rs")]
 #[cfg_attr(target_os = "macos", path = "macos.rs")]
@@ -19,11 +20,13 @@ mod usage;
 pub use clock::{time_awake, time_since_boot};
 pub use files::{
     SYNCHRONOUS_WRITES_ARE_DURABLE, abandon_pipe, allocate, drop_cached_pages, overwrite_in_place,
-    reserve, sync_all, sync_data, sync_dir,
+    read_ahead, reserve, sync_all, sync_data, sync_dir,
 };
+pub use locked_pages::LockedPages;
 pub use memory::reuse_freed_memory;
 pub use process::{
-    lower_priority, open_file_limit, process_usage, raise_open_file_limit, stop_with_this_thread,
+    lower_priority, major_faults, open_file_limit, process_usage, raise_open_file_limit,
+    stop_with_this_thread,
 };
 pub use sockets::{is_option_of_reset_socket, unix_socket_address};
 pub use usage::ProcessUsage;

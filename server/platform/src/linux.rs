@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, PipeReader};
+use std::num::NonZeroU64;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
@@ -68,6 +69,11 @@ pub fn drop_cached_pages(file: &File) -> io::Result<()> {
     Ok(fadvise(file, 0, None, Advice::DontNeed)?)
 }
 
+pub fn read_ahead(file: &File, offset: u64, size_bytes: u64) -> io::Result<()> {
+    let size_bytes = NonZeroU64::new(size_bytes);
+    Ok(fadvise(file, offset, size_bytes, Advice::WillNeed)?)
+}
+
 /// The flag is for btrfs. Other file systems refuse it and do not need it.
 pub fn overwrite_in_place(dir: &Path) {
     let set = |dir: &File| ioctl_setflags(dir, ioctl_getflags(dir)? | IFlags::NOCOW);
@@ -90,6 +96,8 @@ pub fn most_open_files() -> Option<u64> {
 pub fn lower_priority() -> io::Result<()> {
     Ok(setpriority_process(None, NICE)?)
 }
+
+pub const FAULTS_OF: libc::c_int = libc::RUSAGE_THREAD;
 
 pub fn process_usage() -> io::Result<ProcessUsage> {
     let stat = Stat::parse(&fs::read_to_string("/proc/self/stat")?)?;

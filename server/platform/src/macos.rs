@@ -11,7 +11,7 @@ use std::process::Command;
 use std::ptr;
 use std::time::Duration;
 
-use rustix::fs::fcntl_fullfsync;
+use rustix::fs::{fcntl_fullfsync, fcntl_rdadvise};
 use rustix::io::{Errno, retry_on_intr};
 
 use crate::portable::{self, read_clock};
@@ -83,6 +83,11 @@ fn is_unsupported(error: Errno) -> bool {
     [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOTTY, Errno::INVAL].contains(&error)
 }
 
+/// fcntl(2): `F_RDADVISE` reads asynchronously, and copies nothing to the caller.
+pub fn read_ahead(file: &File, offset: u64, size_bytes: u64) -> io::Result<()> {
+    Ok(fcntl_rdadvise(file, offset, size_bytes)?)
+}
+
 /// APFS has no such switch.
 pub fn overwrite_in_place(_: &Path) {}
 
@@ -108,6 +113,9 @@ pub fn lower_priority() -> io::Result<()> {
         error => Err(io::Error::from_raw_os_error(error)),
     }
 }
+
+/// getrusage(2) does not tell threads apart.
+pub const FAULTS_OF: c_int = libc::RUSAGE_SELF;
 
 pub fn process_usage() -> io::Result<ProcessUsage> {
     const SIZE_BYTES: c_int = size_of::<libc::proc_taskallinfo>() as c_int;

@@ -1,6 +1,7 @@
 //! This process, its threads and the programs that it starts: limits, priority and usage.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::process::Command;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -36,6 +37,18 @@ pub fn lower_priority() {
     if let Err(error) = os::lower_priority() {
         tracing::debug!(%error, "could not lower a thread's priority");
     }
+}
+
+/// How often the calling thread has waited for a page of a memory map to come from the disk. On macOS it counts all threads
+/// of the process.
+pub fn major_faults() -> u64 {
+    let mut usage = MaybeUninit::<libc::rusage>::zeroed();
+    // SAFETY: `usage` is valid for writing. It holds only integers, so it is valid even if the call fails.
+    let usage = unsafe {
+        libc::getrusage(os::FAULTS_OF, usage.as_mut_ptr());
+        usage.assume_init()
+    };
+    usage.ru_majflt.unsigned_abs()
 }
 
 /// Reads what this process uses.

@@ -14,7 +14,7 @@ const LIMIT_BYTES: usize = 64 << 20;
 
 /// The counter. A connection shares it with the answers that it is sending.
 #[derive(Default)]
-pub(super) struct Backlog {
+pub(crate) struct Backlog {
     bytes: Cell<usize>,
     /// The connection's task, while it waits for the count to fall.
     connection: RefCell<Option<Waker>>,
@@ -41,16 +41,21 @@ impl Backlog {
 
     /// Whether the connection may accept another call. If not, its task is woken as soon as it may.
     pub(super) fn has_room(&self, cx: &Context<'_>) -> bool {
-        let room = self.bytes.get() < LIMIT_BYTES;
+        let room = !self.is_full();
         if !room {
             *self.connection.borrow_mut() = Some(cx.waker().clone());
         }
         room
     }
 
+    /// Whether further answers must wait.
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes.get() >= LIMIT_BYTES
+    }
+
     /// Waits until another call may be answered.
-    pub(super) async fn room(&self) {
-        while self.bytes.get() >= LIMIT_BYTES {
+    pub(crate) async fn room(&self) {
+        while self.is_full() {
             self.calls.notified().await;
         }
     }

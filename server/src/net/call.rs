@@ -158,6 +158,11 @@ impl Call {
 }
 
 impl Responder {
+    /// The unsent answers of the call's connection.
+    pub(crate) fn backlog(&self) -> Rc<Backlog> {
+        self.backlog.clone()
+    }
+
     /// Answers with one message and the status OK. The message must have its prefix, as
     /// [`grpc::framed`] creates it.
     pub fn answer(mut self, framed: Bytes) {

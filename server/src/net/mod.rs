@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use http::Response;
 
+pub(crate) use backlog::Backlog;
 pub use call::{Call, Responder};
 
 use crate::config::Keepalive;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Outcome, RangeAnswer, Refusal, range};
+use keystead_state::{Outcome, RangeAnswer, Refusal};
 
 use crate::local_member::LocalMember;
 use crate::net::grpc::Metadata;
@@ -39,7 +39,7 @@ impl ClientRequests {
         caller.permit(reader, |auth, caller| {
             auth.permit_read(caller, &request.key, &request.range_end)
         })?;
-        let answer = range::range(&reader.store().view(), request)?;
+        let answer = self.member.range(request.clone()).await?;
         caller.still_permitted(reader)?;
         Ok(answer)
     }

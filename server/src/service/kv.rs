@@ -2,13 +2,14 @@
 //! passes them on; the replicated state executes them.
 //!
 //! The frequent calls are answered on the shard's own thread. A read is answered at once if this
-//! member already knows that its data is current. A write is answered when its log entry is
-//! applied. RangeStream is in `range_stream.rs`.
+//! member already knows that its data is current and the read needs no disk. A write is answered
+//! when its log entry is applied. RangeStream is in `range_stream.rs`.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use keystead_mvcc::Read as _;
 use keystead_proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, TxnResponse,
 };
@@ -16,6 +17,7 @@ use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Refusal, Reply, check, nesting, quota, txn};
 
 use super::pending_reads::{PendingReads, overdue};
+use super::store_reads::StoreReads;
 use super::{decode, identify, range_answer};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
@@ -32,12 +34,14 @@ pub(super) struct Kv {
     member: Arc<LocalMember>,
     proposals: Rc<Proposals>,
     reads: Rc<PendingReads>,
+    store_reads: Rc<StoreReads>,
 }
 
 impl Kv {
     pub(super) fn new(member: Arc<LocalMember>, proposals: Rc<Proposals>) -> Self {
         let reads = PendingReads::new(member.clone());
         Self {
+            store_reads: StoreReads::new(member.clone()),
             member,
             proposals,
             reads,
@@ -184,7 +188,7 @@ impl Kv {
             metadata,
             responder,
             move |kv, caller, responder| {
-                range_answer::answer(&kv.member, request, caller, responder);
+                range_answer::answer(&kv.member, &kv.store_reads, request, caller, responder);
             },
         );
     }
@@ -195,12 +199,12 @@ impl Kv {
             &self.member,
             metadata,
             responder,
-            move |kv, caller, responder| match read_for(&kv.member, &request, &caller) {
-                Ok(mut response) => {
-                    kv.member.headers.complete(&mut response.header);
-                    responder.answer(framed(&response));
-                }
-                Err(refusal) => responder.refuse(&refusal.into()),
+            move |kv, caller, responder| {
+                kv.store_reads.answer(responder, move |member| {
+                    let mut response = read_for(member, &request, &caller)?;
+                    member.headers.complete(&mut response.header);
+                    Ok(framed(&response))
+                });
             },
         );
     }
@@ -233,7 +237,14 @@ fn read_for(
 ) -> Result<TxnResponse, Refusal> {
     let reader = &member.reader;
     caller.permit(reader, |_, caller| reader.permit_txn(caller, request))?;
-    let response = txn::read(&reader.store().view(), request)?;
+    let response = loop {
+        let view = reader.store().view();
+        match txn::read(&view, request) {
+            // A compaction passed the latest revision while the read waited for the disk.
+            Err(Refusal::Compacted) if view.revision() < view.compacted() => {}
+            response => break response?,
+        }
+    };
     caller.still_permitted(reader)?;
     member.require_role(Needs::Data)?;
     Ok(response)

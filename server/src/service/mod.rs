@@ -19,6 +19,7 @@ mod range_stream;
 mod replication;
 mod routes;
 mod snapshot_stream;
+mod store_reads;
 mod stream_monitor;
 mod unary;
 mod waiting_call;
@@ -34,7 +35,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Response;
-use keystead_mvcc::Store;
 use keystead_state::Refusal;
 use prost::Message;
 
@@ -48,7 +48,7 @@ use crate::net::{Call, Handler, HttpRequest, Responder, ResponseBody};
 use crate::proposals::Proposals;
 use crate::rpc::Streaming;
 use crate::task::spawn_local;
-use crate::watch::{Hub, HubQueue, Limits};
+use crate::watch::{Hub, HubQueue, Limits, StoredHistory};
 
 use admission::Admission;
 use auth::Auth;
@@ -169,8 +169,8 @@ impl Services {
 }
 
 /// Starts the shard's watch hub.
-fn start_hub(member: &Arc<LocalMember>, hub_queue: Arc<HubQueue>) -> Rc<Hub<Store>> {
-    let history = member.reader.store().clone();
+fn start_hub(member: &Arc<LocalMember>, hub_queue: Arc<HubQueue>) -> Rc<Hub<StoredHistory>> {
+    let history = StoredHistory::new(member.reader.store().clone(), member.readers.clone());
     let limits = Limits::new(member.config.max_request_bytes);
     let hub = Hub::new(history, Box::new(member.headers.clone()), hub_queue, limits);
     let running = hub.clone();

@@ -1,7 +1,7 @@
 //! Encodes RangeResponse by hand, because each stored row already is an encoded KeyValue and only
 //! needs to be copied. Range and RangeStream use it.
 
-use std::sync::Arc;
+use std::rc::Rc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::{Query, Read, Row};
@@ -11,15 +11,15 @@ use keystead_state::{RangeAnswer, Refusal, range};
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
 
+use super::store_reads::StoreReads;
 use crate::auth::Caller;
 use crate::local_member::LocalMember;
 use crate::net::Responder;
 use crate::net::grpc::{PREFIX_BYTES, put_prefix};
 use crate::role::Needs;
-use crate::task::spawn_local;
 
-/// Up to this many rows are read and encoded on the shard's thread. Larger answers get a thread of
-/// their own, so that listing the whole key space does not delay other calls.
+/// Up to this many rows are read and encoded on the shard's thread. Larger answers get a reader
+/// thread, so that listing the whole key space does not delay other calls.
 const INLINE_ROWS: u64 = 1000;
 
 const HEADER: u8 = 0x0a;
@@ -30,7 +30,8 @@ const COUNT: u8 = 0x20;
 /// Answers a range request if the caller has permission. The request must be checked, and the
 /// applied state current enough for it.
 pub(super) fn answer(
-    member: &Arc<LocalMember>,
+    member: &LocalMember,
+    reads: &Rc<StoreReads>,
     request: RangeRequest,
     caller: Caller,
     responder: Responder,
@@ -41,17 +42,13 @@ pub(super) fn answer(
     if let Err(refusal) = permitted {
         return responder.refuse(&refusal.into());
     }
-    if !is_large(member, &request) {
-        return respond(encode(member, &request, &caller), responder);
+    let is_large = is_large(member, &request);
+    let read = move |member: &LocalMember| encode(member, &request, &caller);
+    if is_large {
+        reads.answer_later(responder, read);
+    } else {
+        reads.answer(responder, read);
     }
-    let reading = tokio::task::spawn_blocking({
-        let member = member.clone();
-        move || encode(&member, &request, &caller)
-    });
-    spawn_local(async move {
-        // The runtime drops blocking tasks only when the member stops.
-        respond(reading.await.unwrap_or(Err(Refusal::Stopped)), responder);
-    });
 }
 
 /// Encodes a message of RangeStream with gRPC's prefix. Its only field is `range_response`.
@@ -63,13 +60,6 @@ pub(super) fn stream_message(header: Option<ResponseHeader>, answer: &RangeAnswe
     put_length(&mut frame, 0x0a, body);
     put_body(&mut frame, header.as_ref(), answer);
     frame.freeze()
-}
-
-fn respond(encoded: Result<Bytes, Refusal>, responder: Responder) {
-    match encoded {
-        Ok(frame) => responder.answer(frame),
-        Err(refusal) => responder.refuse(&refusal.into()),
-    }
 }
 
 fn encode(member: &LocalMember, request: &RangeRequest, caller: &Caller) -> Result<Bytes, Refusal> {

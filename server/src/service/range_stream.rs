@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::KeyValueRef;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use keystead_state::{RangeAnswer, Refusal, range};
+use keystead_state::{RangeAnswer, Refusal};
 
 use super::kv::{read_barrier, read_range};
 use super::range_answer::stream_message;
@@ -21,7 +21,7 @@ use crate::task::spawn_local;
 
 /// The rows of the first chunk.
 const INITIAL_ROWS: i64 = 10;
-/// The most rows of a chunk, because a shard's thread reads it in one go.
+/// The most rows of a chunk, because a shard's thread may read it in one go.
 const MAX_ROWS: i64 = 1000;
 
 /// Serves the call in its own task.
@@ -55,7 +55,7 @@ async fn stream(
     })?;
     let mut chunks = Chunks::new(request, member.config.max_request_bytes);
     while !chunks.done {
-        let message = chunks.next(member)?;
+        let message = chunks.next(member).await?;
         caller.still_permitted(&member.reader)?;
         member.require_role(Needs::Data)?;
         outgoing.try_send_framed(message);
@@ -114,11 +114,11 @@ impl Chunks {
     }
 
     /// Reads the next chunk and encodes its message.
-    fn next(&mut self, member: &LocalMember) -> Result<Bytes, Refusal> {
+    async fn next(&mut self, member: &LocalMember) -> Result<Bytes, Refusal> {
         self.rest.limit = self
             .remaining
             .map_or(self.rows, |remaining| remaining.min(self.rows));
-        let mut answer = range::range(member.reader.store(), &self.rest)?;
+        let mut answer = member.range(self.rest.clone()).await?;
         let first_revision = *self.first_revision.get_or_insert(answer.current);
         if self.rest.revision <= 0 {
             self.rest.revision = answer.current;

@@ -9,7 +9,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_mvcc::Store;
 use keystead_proto::etcdserverpb::watch_create_request::FilterType;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
@@ -27,7 +26,7 @@ use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::role::{Needs, RoleMonitor};
 use crate::task::spawn_local;
-use crate::watch::{self, Create, Hub, Stream};
+use crate::watch::{self, Create, Hub, StoredHistory, Stream};
 
 /// After sending this much at once, a stream lets other tasks run.
 const YIELD_BYTES: usize = 64 << 10;
@@ -36,14 +35,14 @@ const YIELD_BYTES: usize = 64 << 10;
 #[derive(Clone)]
 pub(super) struct Watch {
     member: Arc<LocalMember>,
-    hub: Rc<Hub<Store>>,
+    hub: Rc<Hub<StoredHistory>>,
     stream_monitor: Rc<StreamMonitor>,
 }
 
 impl Watch {
     pub(super) fn new(
         member: Arc<LocalMember>,
-        hub: Rc<Hub<Store>>,
+        hub: Rc<Hub<StoredHistory>>,
         stream_monitor: Rc<StreamMonitor>,
     ) -> Self {
         Self {
@@ -88,7 +87,7 @@ struct Session {
     /// Contains the token, which is checked for each new watcher.
     metadata: Metadata,
     role: RoleMonitor,
-    stream: Stream<Store>,
+    stream: Stream<StoredHistory>,
     incoming: Incoming,
     outgoing: Outgoing,
     /// The client has sent its last request. Its watchers continue.

@@ -3,43 +3,90 @@
 //! A round serves one stream. It reads history once, from one watcher's cursor on, for all watchers
 //! of the stream whose cursor lies in the part that was read. The stream's task runs the rounds and
 //! yields between them, so a watcher that is a million revisions behind does not delay other
-//! streams.
+//! streams. A round that needs the disk is read on a reader thread, one at a time for each stream.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use keystead_mvcc::{ReadError, Row};
+use tokio::sync::oneshot;
 
 use super::event::key_of;
 use super::history::History;
 use super::hub::{Core, Hit};
 use super::message::Head;
 use super::registry::Registry;
+use super::round::{Round, RoundRead};
 use super::send_buffer::HeaderRevision;
 
 /// The most revisions that a round reads. etcd has the same limit.
 const ROUND_REVISIONS: i64 = 1000;
-/// The most bytes that a round reads, about what a send buffer holds. The last revision may exceed
-/// it.
-const ROUND_BYTES: usize = 256 << 10;
 /// The most watchers that a round serves.
 const ROUND_WATCHERS: usize = 1024;
 /// With up to this many watchers, each row is compared with every watcher. More are indexed first.
 const COMPARED_WATCHERS: usize = 8;
 
 impl<H: History> Core<H> {
-    /// Runs one round for a stream.
-    pub(super) fn catch_up(&mut self, stream: u32) {
-        if self.cancel_compacted(stream) {
-            return;
+    /// Runs one round for a stream. Pending while the round waits for the disk.
+    pub(super) fn catch_up(&mut self, stream: u32, cx: &mut Context<'_>) -> Poll<()> {
+        if self.streams[stream as usize].reading.is_none() && !self.cancel_compacted(stream) {
+            self.begin_round(stream);
         }
+        let state = &mut self.streams[stream as usize];
+        if let Some(reading) = &mut state.reading {
+            let round = ready!(Pin::new(reading).poll(cx));
+            state.reading = None;
+            if let Ok(round) = round {
+                self.end_round(stream, round);
+            }
+        }
+        Poll::Ready(())
+    }
+
+    fn begin_round(&mut self, stream: u32) {
         let Some(from) = self.next_turn(stream) else {
             return;
         };
         let upto = self.published.min(from + ROUND_REVISIONS - 1);
-        match self.history.events(from, upto, ROUND_BYTES) {
-            Ok(rows) => self.deliver_history(stream, from, upto, &rows),
-            // History was compacted since the check above. The next round cancels the watchers.
-            Err(ReadError::Compacted) => {}
-            Err(error) => self.cancel_unreadable(stream, from, &error),
+        let mut with_previous = Registry::new();
+        let slots = self.taking_part(stream, from, upto);
+        let slots = slots.filter(|slot| self.watchers[*slot as usize].prev_kv);
+        for (position, slot) in slots.enumerate() {
+            with_previous.insert(self.registry.range(slot), position as u32);
         }
+        let read = RoundRead {
+            from,
+            upto,
+            with_previous,
+        };
+        if let Some(round) = self.history.now(|history| read.run(history)) {
+            return self.end_round(stream, round);
+        }
+        let (sender, reading) = oneshot::channel();
+        self.streams[stream as usize].reading = Some(reading);
+        self.history.later(Box::new(move |history| {
+            if !sender.is_closed() {
+                sender.send(read.run(history)).ok();
+            }
+        }));
+    }
+
+    /// Watchers may have come and gone since the round began. Its rows are right for every watcher
+    /// whose cursor lies among them.
+    fn end_round(&mut self, stream: u32, round: Round) {
+        match &round.rows {
+            Ok(rows) => self.deliver_history(stream, &round, rows),
+            // History was compacted since the round began. The next round cancels the watchers.
+            Err(ReadError::Compacted) => {}
+            Err(error) => self.cancel_unreadable(stream, round.from, error),
+        }
+    }
+
+    /// The watchers that a round over `from..=upto` serves.
+    fn taking_part(&self, stream: u32, from: i64, upto: i64) -> impl Iterator<Item = u32> {
+        let behind = &self.streams[stream as usize].behind;
+        let among = behind.range((from, 0)..=(upto, u32::MAX));
+        among.take(ROUND_WATCHERS).map(|(_, slot)| *slot)
     }
 
     /// Returns the revision to read from. Watchers far behind alternate with the others.
@@ -53,16 +100,11 @@ impl<H: History> Core<H> {
         next.map(|(cursor, _)| *cursor)
     }
 
-    fn deliver_history(&mut self, stream: u32, from: i64, upto: i64, rows: &[Row]) {
-        let covered = rows.last().map_or(upto, |row| row.revision.main);
-        let state = &mut self.streams[stream as usize];
+    fn deliver_history(&mut self, stream: u32, round: &Round, rows: &[Row]) {
+        let covered = rows.last().map_or(round.upto, |row| row.revision.main);
         // Watchers at `covered + 1` after this round wait until the others have had their turn.
-        state.turn = covered + 2;
-        let taking_part = state
-            .behind
-            .range((from, 0)..=(covered, u32::MAX))
-            .take(ROUND_WATCHERS);
-        let mut slots: Vec<u32> = taking_part.map(|(_, slot)| *slot).collect();
+        self.streams[stream as usize].turn = covered + 2;
+        let mut slots: Vec<u32> = self.taking_part(stream, round.from, covered).collect();
         slots.sort_unstable();
         let hits = self.match_behind(&slots, rows);
         self.start_messages(rows.len());
@@ -70,7 +112,7 @@ impl<H: History> Core<H> {
         for slot in slots {
             let (own, others) = rest.split_at(rest.partition_point(|hit| hit.0 == slot));
             rest = others;
-            let unsent = self.deliver(slot, own, rows, HeaderRevision::Published);
+            let unsent = self.deliver(slot, own, rows, &round.previous, HeaderRevision::Published);
             self.move_cursor(slot, unsent.unwrap_or(covered + 1));
         }
     }

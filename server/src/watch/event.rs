@@ -10,7 +10,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use keystead_mvcc::{KeyValueRef, Row};
 
-use super::history::{History, previous};
+use super::history::{History, PreviousVersions, previous};
 use super::varint;
 
 /// The encoded events of one batch of rows.
@@ -35,14 +35,16 @@ impl Events {
         }
     }
 
-    /// Encodes row `index` if that has not been done yet, and returns its encoded size.
+    /// Encodes row `index` if that has not been done yet, and returns its encoded size. None if its
+    /// previous version is not among `versions` and would have to come from the disk.
     pub(super) fn prepare(
         &mut self,
         history: &impl History,
+        versions: &PreviousVersions,
         rows: &[Row],
         index: u32,
         with_previous: bool,
-    ) -> usize {
+    ) -> Option<usize> {
         let index = index as usize;
         let pieces = if with_previous {
             &mut self.with_previous
@@ -50,18 +52,20 @@ impl Events {
             &mut self.plain
         };
         if let Some(piece) = &pieces[index] {
-            return piece.len();
+            return Some(piece.len());
         }
         let row = &rows[index];
-        let earlier = if with_previous {
-            previous(history, row)
-        } else {
+        let earlier = if !with_previous {
             None
+        } else if let Some(version) = versions.get(&row.revision) {
+            version.clone()
+        } else {
+            history.now(|history| previous(history, row))?
         };
         let start = self.arena.len();
         encode(&mut self.arena, row, earlier.as_ref());
         pieces[index] = Some(start..self.arena.len());
-        self.arena.len() - start
+        Some(self.arena.len() - start)
     }
 
     /// Returns a row that [`Events::prepare`] has encoded in this form.

@@ -2,8 +2,13 @@
 //!
 //! [`History`] is a trait so that the hub's tests can use a model. In a member it is the store.
 
+use std::collections::HashMap;
+
 use bytes::Bytes;
-use keystead_mvcc::{Read, ReadError, Revision, Row, Store};
+use keystead_mvcc::{Read, ReadError, Revision, Row, Store, without_waiting};
+
+use crate::readers::Readers;
+use crate::task::spawn_local;
 
 /// Read access to past revisions.
 pub trait History {
@@ -25,29 +30,77 @@ pub trait History {
     /// # Errors
     /// The storage's read errors.
     fn row(&self, revision: Revision) -> Result<Option<Row>, ReadError>;
+
+    /// Announces calls of [`row`](Self::row), so that a disk can serve them together.
+    fn read_ahead(&self, revisions: &[Revision]);
+
+    /// Runs `read` at once. None if that would wait for the disk. The hub reads rows only through
+    /// this method and [`later`](Self::later).
+    fn now<T>(&self, read: impl FnOnce(&dyn History) -> T) -> Option<T>
+    where
+        Self: Sized;
+
+    /// Runs `read` where it may wait for the disk, and returns at once. If the member stops, `read`
+    /// is dropped instead.
+    fn later(&self, read: LaterRead);
 }
 
-impl History for Store {
+/// A read that sends its result back by itself.
+pub type LaterRead = Box<dyn FnOnce(&dyn History) + Send>;
+
+/// The history in a member's store.
+#[derive(Clone)]
+pub(crate) struct StoredHistory {
+    store: Store,
+    readers: Readers,
+}
+
+impl StoredHistory {
+    pub(crate) fn new(store: Store, readers: Readers) -> Self {
+        Self { store, readers }
+    }
+}
+
+impl History for StoredHistory {
     fn revision(&self) -> i64 {
-        self.current()
+        self.store.current()
     }
 
     fn compacted(&self) -> i64 {
-        Read::compacted(self)
+        self.store.compacted()
     }
 
     fn events(&self, from: i64, upto: i64, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
-        Store::events(self, from, upto, max_bytes)
+        self.store.events(from, upto, max_bytes)
     }
 
     fn row(&self, revision: Revision) -> Result<Option<Row>, ReadError> {
-        Store::row(self, revision)
+        self.store.row(revision)
+    }
+
+    fn read_ahead(&self, revisions: &[Revision]) {
+        self.store.read_ahead(revisions);
+    }
+
+    fn now<T>(&self, read: impl FnOnce(&dyn History) -> T) -> Option<T> {
+        without_waiting(|| read(self))
+    }
+
+    fn later(&self, read: LaterRead) {
+        let history = self.clone();
+        spawn_local(async move {
+            let turn = history.readers.turn().await;
+            turn.run(move || read(&history)).await.ok();
+        });
     }
 }
 
+/// Results of [`previous`], by the revision of the newer row.
+pub(super) type PreviousVersions = HashMap<Revision, Option<Bytes>>;
+
 /// Returns the version of the key that `row` replaced, for watchers with `prev_kv`: the key's value
 /// one revision earlier. None when `row` created the key or when that revision is compacted.
-pub(super) fn previous(history: &impl History, row: &Row) -> Option<Bytes> {
+pub(super) fn previous(history: &dyn History, row: &Row) -> Option<Bytes> {
     let before = row.revision.main - 1;
     if before < history.compacted() {
         return None;

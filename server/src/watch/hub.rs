@@ -14,8 +14,8 @@
 //!   cursor, by reading history up to P.
 //! * Otherwise it is **live** and needs nothing from history. Its cursor counts as P + 1 if the
 //!   stored one is lower. When `dispatch` moves P past a revision, it sends that revision's events to
-//!   every live watcher whose cursor is not above it. If the send buffer is full, the watcher falls
-//!   behind at that revision.
+//!   every live watcher whose cursor is not above it. If the send buffer is full, or a previous
+//!   version must come from the disk, the watcher falls behind at that revision.
 //!
 //! P moves only in `dispatch` and in `skip`, which never await. A watcher that has read history up
 //! to P is therefore live at once, and gets each revision either live or from history, never both.
@@ -30,13 +30,14 @@ use std::task::Waker;
 
 use keystead_mvcc::Row;
 use slab::Slab;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use super::event::{Events, key_of};
-use super::history::History;
+use super::history::{History, PreviousVersions};
 use super::hub_queue::{HubQueue, Pending};
 use super::metrics::WatchMetrics;
 use super::registry::Registry;
+use super::round::Round;
 use super::send_buffer::{HeaderBytes, HeaderRevision};
 use super::stream::Stream;
 use super::wait::{Changes, Waits};
@@ -141,7 +142,8 @@ impl<H: History> Hub<H> {
             self.drain();
             let more = {
                 let core = &mut *self.core.borrow_mut();
-                core.waits.catch_up(&core.history, core.published)
+                core.waits
+                    .catch_up(&core.history, core.published, &self.queue)
             };
             if more {
                 tokio::task::yield_now().await;
@@ -274,6 +276,8 @@ pub(super) struct StreamState {
     pub(super) behind: BTreeSet<(i64, u32)>,
     /// The cursor from which the next round of catch-up reads.
     pub(super) turn: i64,
+    /// The round that is being read on a reader thread.
+    pub(super) reading: Option<oneshot::Receiver<Round>>,
     /// The (start, slot) of each watcher that may start after the published revision.
     pub(super) future: BTreeSet<(i64, u32)>,
 }
@@ -354,9 +358,12 @@ impl<H: History> Core<H> {
             hits.sort_unstable();
         }
         self.start_messages(rows.len());
+        let none_read = PreviousVersions::new();
         for group in hits.chunk_by(|a, b| a.0 == b.0) {
             let slot = group[0].0;
-            if let Some(unsent) = self.deliver(slot, group, rows, HeaderRevision::LastEvent) {
+            if let Some(unsent) =
+                self.deliver(slot, group, rows, &none_read, HeaderRevision::LastEvent)
+            {
                 self.leave_behind(slot, unsent);
             }
         }

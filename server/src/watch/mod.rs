@@ -22,6 +22,7 @@ mod message;
 mod metrics;
 mod progress;
 mod registry;
+mod round;
 mod send_buffer;
 mod stream;
 mod varint;
@@ -31,7 +32,8 @@ mod wait;
 mod tests;
 
 pub use create::Create;
-pub use history::History;
+pub(crate) use history::StoredHistory;
+pub use history::{History, LaterRead};
 pub use hub::{Headers, Hub, Limits};
 pub use hub_queue::{Batch, HubQueue, Publisher};
 pub use key_range::{EmptyRange, KeyRange};

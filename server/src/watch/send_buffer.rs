@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use keystead_mvcc::Row;
 
-use super::history::History;
+use super::history::{History, PreviousVersions};
 use super::hub::{Core, Headers, Hit, Watcher, wake};
 use super::message::{Head, fragments};
 
@@ -25,12 +25,13 @@ impl<H: History> Core<H> {
     }
 
     /// Queues a watcher's events as messages of whole revisions while its stream has room. Returns
-    /// the first revision that did not fit.
+    /// the first revision that did not fit, or that needs a previous version from the disk.
     pub(super) fn deliver(
         &mut self,
         slot: u32,
         hits: &[Hit],
         rows: &[Row],
+        versions: &PreviousVersions,
         header_revision: HeaderRevision,
     ) -> Option<i64> {
         let Watcher {
@@ -48,10 +49,16 @@ impl<H: History> Core<H> {
                 if count > 0 && size >= self.limits.message_bytes {
                     break;
                 }
-                for hit in revision {
-                    size += self.events.prepare(&self.history, rows, hit.1, prev_kv);
-                }
+                let (events, history) = (&mut self.events, &self.history);
+                let prepare = |hit: &Hit| events.prepare(history, versions, rows, hit.1, prev_kv);
+                let Some(bytes) = revision.iter().map(prepare).sum::<Option<usize>>() else {
+                    break;
+                };
+                size += bytes;
                 count += revision.len();
+            }
+            if count == 0 {
+                return Some(revision_of(first));
             }
             let (message, later) = rest.split_at(count);
             let revision = match header_revision {

@@ -56,19 +56,19 @@ impl<H: History> Stream<H> {
     }
 
     /// Takes the queued messages, each with gRPC's prefix. If there are none, it reads one round of
-    /// history for the watchers that are behind. If none is behind, the task sleeps until the next
-    /// message.
+    /// history for the watchers that are behind. If none is behind or the round waits for the disk,
+    /// the task sleeps until there is more to do.
     pub fn poll_take(&self, cx: &mut Context<'_>) -> Poll<Bytes> {
         let mut core = self.hub.core.borrow_mut();
         if let Some(messages) = core.take(self.slot) {
             return Poll::Ready(messages);
         }
-        core.catch_up(self.slot);
+        let is_reading = core.catch_up(self.slot, cx).is_pending();
         if let Some(messages) = core.take(self.slot) {
             return Poll::Ready(messages);
         }
         let stream = &mut core.streams[self.slot as usize];
-        if stream.behind.is_empty() {
+        if is_reading || stream.behind.is_empty() {
             match &mut stream.waker {
                 Some(waker) => waker.clone_from(cx.waker()),
                 none => *none = Some(cx.waker().clone()),

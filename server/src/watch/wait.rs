@@ -101,7 +101,7 @@ impl Drop for CancelOnDrop<'_> {
 
 type ChangeSender = oneshot::Sender<Result<Change, ReadError>>;
 
-/// A request from a [`Changes`] to its hub.
+/// A request to a hub about a wait.
 pub(super) enum WaitRequest {
     Wait {
         ticket: u64,
@@ -111,6 +111,12 @@ pub(super) enum WaitRequest {
     },
     Cancel {
         ticket: u64,
+    },
+    /// What a reader thread has read for a wait that is behind.
+    History {
+        ticket: u64,
+        upto: i64,
+        rows: Result<Vec<Row>, ReadError>,
     },
 }
 
@@ -176,6 +182,11 @@ impl Waits {
                     self.remove(slot);
                 }
             }
+            WaitRequest::History { ticket, upto, rows } => {
+                if let Some(slot) = self.by_ticket.get(&ticket).copied() {
+                    self.take_history(slot, upto, rows, published);
+                }
+            }
         }
     }
 
@@ -215,36 +226,60 @@ impl Waits {
 
     /// Reads a piece of history for the next wait that is behind. Returns true if another wait is
     /// behind.
-    pub(super) fn catch_up(&mut self, history: &impl History, published: i64) -> bool {
+    pub(super) fn catch_up(
+        &mut self,
+        history: &impl History,
+        published: i64,
+        queue: &Arc<HubQueue>,
+    ) -> bool {
         let Some(slot) = self.behind.pop_front() else {
             return false;
         };
-        let wait = &mut self.waits[slot as usize];
-        let upto = published.min(wait.cursor + ROUND_REVISIONS - 1);
-        match history.events(wait.cursor, upto, ROUND_BYTES) {
-            Err(error) => {
-                let wait = self.remove(slot);
-                let _gone = wait.reply.send(Err(error));
-            }
-            Ok(rows) => {
-                let covered = rows.last().map_or(upto, |row| row.revision.main);
-                let range = self.registry.range(slot);
-                let found = rows
-                    .iter()
-                    .filter(|row| range.contains(key_of(row)) && wait.accept(row))
-                    .count();
-                if found > 0 {
-                    self.complete(slot);
-                } else {
-                    wait.cursor = covered + 1;
-                    wait.behind = wait.cursor <= published;
-                    if wait.behind {
-                        self.behind.push_back(slot);
-                    }
-                }
+        let Wait { ticket, cursor, .. } = self.waits[slot as usize];
+        let upto = published.min(cursor + ROUND_REVISIONS - 1);
+        let read = move |history: &dyn History| history.events(cursor, upto, ROUND_BYTES);
+        match history.now(read) {
+            Some(rows) => self.take_history(slot, upto, rows, published),
+            None => {
+                let queue = queue.clone();
+                history.later(Box::new(move |history| {
+                    let rows = read(history);
+                    queue.push_wait_request(WaitRequest::History { ticket, upto, rows });
+                }));
             }
         }
         !self.behind.is_empty()
+    }
+
+    /// Gives a wait the rows from its cursor to `upto`, or the first of them. The wait must not be
+    /// in the queue `behind`.
+    fn take_history(
+        &mut self,
+        slot: u32,
+        upto: i64,
+        rows: Result<Vec<Row>, ReadError>,
+        published: i64,
+    ) {
+        let rows = match rows {
+            Ok(rows) => rows,
+            Err(error) => {
+                let _gone = self.remove(slot).reply.send(Err(error));
+                return;
+            }
+        };
+        let (wait, range) = (&mut self.waits[slot as usize], self.registry.range(slot));
+        let found = rows
+            .iter()
+            .filter(|row| range.contains(key_of(row)) && wait.accept(row))
+            .count();
+        if found > 0 {
+            return self.complete(slot);
+        }
+        wait.cursor = rows.last().map_or(upto, |row| row.revision.main) + 1;
+        wait.behind = wait.cursor <= published;
+        if wait.behind {
+            self.behind.push_back(slot);
+        }
     }
 
     /// Answers a wait with the rows that it has accepted. The wait must not be in the queue

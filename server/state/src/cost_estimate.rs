@@ -111,6 +111,7 @@ impl CostEstimate<'_> {
     }
 }
 
-fn sum(counts: impl Iterator<Item = u64>) -> u64 {
+/// The sum, or `u64::MAX` if it is larger.
+pub(crate) fn sum(counts: impl Iterator<Item = u64>) -> u64 {
     counts.fold(0, u64::saturating_add)
 }

@@ -41,6 +41,7 @@ mod refusal;
 mod request;
 mod role;
 mod snapshot_tables;
+mod stored_rows;
 mod table;
 pub mod txn;
 
@@ -58,4 +59,5 @@ pub use refusal::Refusal;
 pub use request::Requests;
 pub use role::RoleState;
 pub use snapshot_tables::SnapshotTables;
+pub use stored_rows::stored_rows;
 pub use table::MalformedEntry;

@@ -2,9 +2,11 @@
 //!
 //! Data is durable after a sync of its file, names after a sync of their directory. [`LossyFs::cut`] simulates a power cut: it keeps
 //! a random part of the unsynced sectors and discards the rest. A test runs a server on the mounted file system, kills it, unmounts,
-//! cuts, mounts again and checks what the server still has. The file system can also delay syncs and make operations fail.
+//! cuts, mounts again and checks what the server still has. The file system can also delay syncs, hold reads and make operations
+//! fail.
 
 mod disk;
+mod held_reads;
 mod mount;
 
 use std::io;
@@ -15,6 +17,7 @@ use std::time::Duration;
 
 pub use disk::{Disk, Fault};
 pub use fuser::Errno;
+pub use held_reads::HeldReads;
 use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -25,6 +28,7 @@ use rustix::mount::{UnmountFlags, unmount};
 pub struct LossyFs {
     disk: Arc<Mutex<Disk>>,
     sync_millis: Arc<AtomicU64>,
+    reads: Arc<Mutex<held_reads::Queue>>,
 }
 
 /// A mounted [`LossyFs`]. Dropping it unmounts the file system, which also discards the kernel's cache of it.
@@ -55,7 +59,7 @@ impl LossyFs {
     /// FUSE is missing, or the process may not mount. Such a machine can't run these tests.
     pub fn mount(&self, at: &Path) -> io::Result<Mounted> {
         let (disk, sync_millis) = (Arc::clone(&self.disk), Arc::clone(&self.sync_millis));
-        mount::mount(disk, sync_millis, at).map(|session| Mounted {
+        mount::mount(disk, sync_millis, Arc::clone(&self.reads), at).map(|session| Mounted {
             session,
             at: at.to_owned(),
         })
@@ -75,6 +79,11 @@ impl LossyFs {
     pub fn slow_syncs(&self, delay: Duration) {
         self.sync_millis
             .store(delay.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// Keeps all reads of the file with this inode waiting, from now until the result is dropped.
+    pub fn hold_reads(&self, inode: u64) -> HeldReads {
+        HeldReads::new(Arc::clone(&self.reads), inode)
     }
 
     /// The number of operations so far that a fault could hit.

@@ -17,6 +17,7 @@ use fuser::{
 use parking_lot::Mutex;
 
 use crate::disk::{Dir, Disk, File, Node};
+use crate::held_reads::Queue;
 
 /// How long the kernel may cache names and attributes. Long, because all changes go through the kernel.
 const TTL: Duration = Duration::from_secs(3600);
@@ -26,17 +27,27 @@ const BLOCK_BYTES: u32 = 4096;
 pub(crate) fn mount(
     disk: Arc<Mutex<Disk>>,
     sync_millis: Arc<AtomicU64>,
+    reads: Arc<Mutex<Queue>>,
     at: &Path,
 ) -> io::Result<BackgroundSession> {
     let mut config = Config::default();
     config.mount_options = vec![MountOption::FSName("lossyfs".to_owned())];
-    fuser::spawn_mount(Lossy { disk, sync_millis }, at, &config)
+    fuser::spawn_mount(
+        Lossy {
+            disk,
+            sync_millis,
+            reads,
+        },
+        at,
+        &config,
+    )
 }
 
 struct Lossy {
     disk: Arc<Mutex<Disk>>,
     /// The delay of every sync.
     sync_millis: Arc<AtomicU64>,
+    reads: Arc<Mutex<Queue>>,
 }
 
 impl Lossy {
@@ -206,14 +217,16 @@ impl Filesystem for Lossy {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.disk.lock().file(ino.0) {
+        let disk = Arc::clone(&self.disk);
+        let answer = move || match disk.lock().file(ino.0) {
             Ok(file) => {
                 let from = (offset as usize).min(file.content.len());
                 let to = (from + size as usize).min(file.content.len());
                 reply.data(&file.content[from..to]);
             }
             Err(errno) => reply.error(errno),
-        }
+        };
+        self.reads.lock().answer(ino.0, size.into(), answer);
     }
 
     fn write(

@@ -1,9 +1,9 @@
 //! openraft's state machine. It decodes each committed entry, applies it to the replicated state, and passes the results to
 //! the proposers.
 //!
-//! It runs on the core thread, but long entries are applied on a blocking thread. It never waits for a disk: the flusher
-//! makes the applied state durable later. An entry that cannot be decoded or applied is returned to openraft as an error,
-//! which ends the member.
+//! It runs on the core thread, but entries that are long or may read from the disk are applied on a blocking thread. It never
+//! waits for a write: the flusher makes the applied state durable later. An entry that cannot be decoded or applied is
+//! returned to openraft as an error, which ends the member.
 
 use std::io;
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use std::time::Duration;
 use futures::{Stream, StreamExt as _};
 use keystead_mvcc::{Read as _, Store};
 use keystead_proto::internal::Record;
-use keystead_state::{Applied, Format, Outcome, Reader, Requests, State, loggable};
-use keystead_storage::blocking::{drop_blocking, run_blocking};
+use keystead_state::{Applied, Format, Outcome, Reader, Requests, State, loggable, stored_rows};
+use keystead_storage::blocking::{drop_blocking, run_blocking, simulated};
 use keystead_storage::flusher;
 use keystead_storage::position_after;
 use keystead_storage::wal::Wal;
@@ -36,6 +36,9 @@ use crate::types::type_config::{
 
 /// An entry that touches more keys takes a millisecond or more and is applied on a blocking thread.
 const KEYS_ON_CORE: u64 = 500;
+/// The most rows that an entry on the core thread reads from the file of a warm store. If the system has dropped them from
+/// its cache after all, heartbeats wait for this many reads.
+const STORED_ROWS_ON_CORE: u64 = 16;
 
 /// The state machine; see the module's documentation.
 pub(crate) struct Machine {
@@ -104,10 +107,11 @@ impl Machine {
         let position = position_after(entry.log_id.index);
         let (applied_state, state) = (self.applied_state.encode(format), self.state.clone());
         let keys = state.lock().estimate_keys(&requests);
-        let apply = move || state.lock().apply(position, applied_state, requests);
         let long = keys > KEYS_ON_CORE;
+        let blocks = long || self.may_wait_for_disk(&requests);
+        let apply = move || state.lock().apply(position, applied_state, requests);
         let began = Instant::now();
-        let applied = if long {
+        let applied = if blocks {
             run_blocking(apply).await?
         } else {
             apply()
@@ -134,6 +138,12 @@ impl Machine {
             drop_blocking(sealed);
         }
         Ok(outcomes)
+    }
+
+    fn may_wait_for_disk(&self, requests: &Requests) -> bool {
+        let rows = stored_rows(&self.store, requests);
+        // A simulated run must not depend on the cache of the real machine.
+        rows > STORED_ROWS_ON_CORE || rows > 0 && (simulated() || self.store.is_cold())
     }
 
     fn measure(&self, records: &[Record], applied: &Applied, took: Duration) {

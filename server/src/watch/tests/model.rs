@@ -1,7 +1,7 @@
 //! A history in memory, and functions that read and decode what a stream sends.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,7 @@ use keystead_mvcc::{KeyValueRef, ReadError, Revision, Row};
 use keystead_proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use prost::Message;
 
-use crate::watch::{Create, Headers, History, Hub, Limits, Publisher, Stream};
+use crate::watch::{Create, Headers, History, Hub, LaterRead, Limits, Publisher, Stream};
 
 /// A change of one key: its new value, or None for a deletion.
 pub(super) type Change = (u8, Option<Bytes>);
@@ -27,6 +27,9 @@ struct Inner {
     compacted: i64,
     revision: i64,
     reads: usize,
+    /// Every read waits for [`Model::finish_read`].
+    is_cold: bool,
+    waiting: VecDeque<LaterRead>,
 }
 
 impl Model {
@@ -77,6 +80,16 @@ impl Model {
 
     pub(super) fn compact(&self, revision: i64) {
         self.0.borrow_mut().compacted = revision;
+    }
+
+    pub(super) fn set_cold(&self, is_cold: bool) {
+        self.0.borrow_mut().is_cold = is_cold;
+    }
+
+    /// Runs the read that has waited longest. Returns false if none waits.
+    pub(super) fn finish_read(&self) -> bool {
+        let read = self.0.borrow_mut().waiting.pop_front();
+        read.map(|read| read(self)).is_some()
     }
 
     pub(super) fn rows(&self) -> Vec<Row> {
@@ -172,6 +185,17 @@ impl History for Model {
                 .any(|other| newer(other) && kv(other).key == kv(row).key)
         };
         Ok(found.filter(|row| !superseded(row)).cloned())
+    }
+
+    fn read_ahead(&self, _: &[Revision]) {}
+
+    fn now<T>(&self, read: impl FnOnce(&dyn History) -> T) -> Option<T> {
+        let is_cold = self.0.borrow().is_cold;
+        (!is_cold).then(|| read(self))
+    }
+
+    fn later(&self, read: LaterRead) {
+        self.0.borrow_mut().waiting.push_back(read);
     }
 }
 

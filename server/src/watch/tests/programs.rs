@@ -1,5 +1,5 @@
-//! Random programs of writers, slow and fast clients, cancels, compactions and lost batches. The
-//! checker then examines what each stream was sent.
+//! Random programs of writers, slow and fast clients, cancels, compactions, lost batches and a
+//! slow disk. The checker then examines what each stream was sent.
 
 use bytes::Bytes;
 use keystead_mvcc::Row;
@@ -31,6 +31,10 @@ enum Step {
     Close(usize),
     /// Lets the hub pause if it has no watchers.
     Pause,
+    /// Sets whether reads of history have to wait for the disk.
+    Cold(bool),
+    /// The disk answers one read.
+    FinishRead,
 }
 
 fn specs() -> impl Strategy<Value = Spec> {
@@ -85,6 +89,8 @@ fn step() -> impl Strategy<Value = Step> {
         1 => any::<u8>().prop_map(Step::Compact),
         1 => (0usize..4).prop_map(Step::Close),
         3 => Just(Step::Pause),
+        3 => any::<bool>().prop_map(Step::Cold),
+        4 => Just(Step::FinishRead),
     ]
 }
 
@@ -168,6 +174,8 @@ impl Program {
                 }
             }
             Step::Pause => self.member.hub.pause(),
+            Step::Cold(is_cold) => self.member.model.set_cold(is_cold),
+            Step::FinishRead => drop(self.member.model.finish_read()),
         }
     }
 
@@ -203,6 +211,9 @@ impl Program {
         self.publish(1);
         for client in &mut self.clients {
             client.messages.extend(drain(&client.stream));
+            while self.member.model.finish_read() {
+                client.messages.extend(drain(&client.stream));
+            }
         }
         for client in &self.clients {
             check(&self.member.model, &client.specs, &client.messages, true);

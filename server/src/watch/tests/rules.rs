@@ -600,3 +600,32 @@ async fn a_wait_ends_with_the_first_revision_that_changes_its_range() {
         .await;
     assert_eq!(member.model.revision(), 5);
 }
+
+#[tokio::test]
+async fn a_wait_that_needs_the_disk_delays_no_other_wait() {
+    let member = member();
+    member.put(&[put(1, "a")]);
+    member.model.set_cold(true);
+    let changes = member.hub.changes();
+    let waits = async {
+        let past = changes.next(KeyRange::prefix(b"\x01"), 2);
+        let live = async {
+            let next = changes.next(KeyRange::prefix(b"\x02"), 3);
+            let written = async {
+                member.hub.drain();
+                member.put(&[put(2, "b")])
+            };
+            let (next, revision) = tokio::join!(biased; next, written);
+            assert_eq!(next.expect("live").revision, revision);
+            while !member.model.finish_read() {
+                tokio::task::yield_now().await;
+            }
+        };
+        let (past, ()) = tokio::join!(biased; past, live);
+        assert_eq!(past.expect("history").revision, 2);
+    };
+    tokio::select! {
+        () = member.hub.run() => {}
+        () = waits => {}
+    }
+}
