@@ -1,6 +1,8 @@
 //! A member on a full disk keeps all acknowledged writes, answers reads and refuses writes that need space, also after
 //! a kill -9. An operator frees space as with etcd: delete, compact, defragment, `etcdctl alarm disarm`.
 
+mod auto_defrag;
+
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;

@@ -69,6 +69,8 @@ pub struct Config {
     pub compaction_batch: usize,
     /// The pause between these steps.
     pub compaction_pause: Duration,
+    /// When the member defragments its store by itself.
+    pub auto_defrag: flusher::AutoDefrag,
     /// A warning is logged if applying a log entry takes longer.
     pub slow_apply: Duration,
 }
@@ -103,6 +105,7 @@ impl Config {
             checkpoint_interval: Duration::from_secs(600),
             compaction_batch: 10_000,
             compaction_pause: Duration::from_millis(10),
+            auto_defrag: flusher::AutoDefrag::default(),
             slow_apply: Duration::from_millis(100),
         }
     }
@@ -115,6 +118,7 @@ impl Config {
             reserve_bytes: self.flush_reserve_bytes(),
             checkpoint_interval: self.checkpoint_interval,
             compaction_pause: self.compaction_pause,
+            auto_defrag: self.auto_defrag,
             wal_retained_bytes: self.wal_retained_bytes,
             wal_segment_bytes: self.wal_segment_bytes,
         }

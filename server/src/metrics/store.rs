@@ -12,6 +12,7 @@ use crate::local_member::LocalMember;
 pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     contents(member, families);
     operations(member, calls, families);
+    automatic_defragmentations(member, families);
     watches(member, families);
     durations(member, families);
 }
@@ -111,6 +112,11 @@ fn operations(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Fa
             store.rows_removed,
         ),
         (
+            "keystead_cold_reads_total",
+            "Reads of keys that waited for the disk.",
+            member.reader.store().cold_reads(),
+        ),
+        (
             "keystead_damaged_reads_total",
             "Reads of rows whose checksum was wrong. The member's data must be replaced.",
             store.damaged_reads,
@@ -118,6 +124,21 @@ fn operations(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Fa
     ] {
         families.counter(name, help, count);
     }
+}
+
+fn automatic_defragmentations(member: &LocalMember, families: &mut Families) {
+    let counts = &member.consensus.metrics().flusher.auto_defrag;
+    let results = [
+        ("done", &counts.done),
+        ("no_room", &counts.no_room),
+        ("cancelled", &counts.cancelled),
+        ("failed", &counts.failed),
+    ];
+    families.counters(
+        "keystead_auto_defrag_total",
+        "Defragmentations that the member decided on by itself, by their result.",
+        results.map(|(result, count)| ([("result", result.to_owned())], count.get())),
+    );
 }
 
 fn watches(member: &LocalMember, families: &mut Families) {

@@ -64,6 +64,21 @@ pub const FLAGS: &[Flag] = &[
         |config| &mut config.consensus.checkpoint_interval,
         "How often to save the key index, for a fast restart",
     ),
+    field(
+        "auto-defrag",
+        |config| &mut config.consensus.auto_defrag.enabled,
+        "Defragments the store when at least half of its file has stayed free",
+    ),
+    field(
+        "auto-defrag-min-free-bytes",
+        |config| &mut config.consensus.auto_defrag.min_free_bytes,
+        "Bytes that an automatic defragmentation must give back",
+    ),
+    field(
+        "auto-defrag-delay",
+        |config| &mut config.consensus.auto_defrag.delay,
+        "How long the space must have stayed free before an automatic defragmentation",
+    ),
     flag(
         "lease-checkpoint-interval",
         Kind::Duration,
@@ -84,6 +99,10 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
         return Err(sentence.to_owned().into());
     }
     config.lease_checkpoint_interval = gates.lease_checkpoint.then_some(interval);
+    if config.consensus.auto_defrag.delay.is_zero() {
+        let sentence = "--auto-defrag-delay must be >0 (set to 0s)";
+        return Err(sentence.to_owned().into());
+    }
     check_version(&config.reported_version)?;
     let limit_bytes = config.consensus.unflushed_limit_bytes;
     let flush_bytes = config.consensus.flush_bytes;
@@ -98,10 +117,15 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
 /// Returns warnings about flags that have no effect with the others.
 pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
     let is_off = config.lease_checkpoint_interval.is_none();
-    given.unused(
+    let mut warnings = given.unused(
         is_off.then_some("lease-checkpoint-interval"),
         "without the feature gate LeaseCheckpoint",
-    )
+    );
+    if !config.consensus.auto_defrag.enabled {
+        let settings = ["auto-defrag-min-free-bytes", "auto-defrag-delay"];
+        warnings.extend(given.unused(settings, "with --auto-defrag=false"));
+    }
+    warnings
 }
 
 /// The version must have three numbers, because kube-apiserver parses it.

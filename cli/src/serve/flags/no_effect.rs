@@ -11,8 +11,8 @@ const ETCD_IGNORES_IT: &str = "etcd ignores it too";
 const BY_ELECTION: &str = "the timeouts between members follow from the election timeout";
 const NO_DOWNGRADE: &str = "downgrades are not supported yet";
 const NO_PPROF: &str = "pprof is for Go programs; use perf";
-const DEFRAG_DOES_NOT_BLOCK: &str =
-    "defragmentation does not block requests, so it need not run at the start";
+const DEFRAG_DOES_NOT_BLOCK: &str = "defragmentation does not block requests";
+const DEFRAG_IS_AUTOMATIC: &str = "a member defragments while it serves; see --auto-defrag";
 const NO_MLOCK: &str = "memory is not locked, because the data is read through the page cache";
 
 pub const FLAGS: &[Flag] = &[
@@ -36,12 +36,12 @@ pub const FLAGS: &[Flag] = &[
     no_effect(
         "bootstrap-defrag-threshold-megabytes",
         Kind::Unsigned,
-        DEFRAG_DOES_NOT_BLOCK,
+        DEFRAG_IS_AUTOMATIC,
     ),
     no_effect(
         "experimental-bootstrap-defrag-threshold-megabytes",
         Kind::Unsigned,
-        DEFRAG_DOES_NOT_BLOCK,
+        DEFRAG_IS_AUTOMATIC,
     ),
     no_effect(
         "experimental-stop-grpc-service-on-defrag",

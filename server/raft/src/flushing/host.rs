@@ -45,6 +45,11 @@ impl flusher::Host for FlusherHost {
         self.member_state.tails.oldest_needed(first)
     }
 
+    fn rank(&self) -> u32 {
+        let (members, own) = (self.reader.members(), self.config.identity.member_id);
+        members.iter().filter(|member| member.id < own).count() as u32
+    }
+
     fn set_unflushed_bytes(&self, bytes: u64) {
         self.member_state.set_unflushed_bytes(bytes);
     }

@@ -56,6 +56,10 @@ impl flusher::Host for Host {
         self.member_state.transfers.any()
     }
 
+    fn rank(&self) -> u32 {
+        0
+    }
+
     fn set_unflushed_bytes(&self, bytes: u64) {
         self.member_state.set_unflushed_bytes(bytes);
     }

@@ -14,7 +14,7 @@ use rustix::fs::statvfs;
 use super::names::{BALLAST, MEMBER};
 
 /// The ballast of one data directory.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Ballast {
     path: PathBuf,
     /// Whether the file system cannot reserve space.

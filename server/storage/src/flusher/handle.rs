@@ -18,7 +18,7 @@ pub(super) enum Command {
     Compact,
     Defragment(oneshot::Sender<io::Result<()>>),
     /// A defragmentation's copy is complete. Another thread made it.
-    Copied(Result<Copied, FlushError>, oneshot::Sender<io::Result<()>>),
+    Copied(Result<Copied, FlushError>),
     BeginImport(oneshot::Sender<io::Result<Import>>),
     Install(Box<Imported>, oneshot::Sender<io::Result<()>>),
     Stop {

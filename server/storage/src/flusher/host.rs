@@ -16,6 +16,9 @@ pub trait Host: Send + Sync {
     /// The index of the oldest entry that a backup or a standby still needs, if one reads the log.
     fn oldest_needed(&self) -> Option<Position>;
 
+    /// How many members of the cluster have a lower id.
+    fn rank(&self) -> u32;
+
     /// Reports how many bytes still wait for a flush.
     fn set_unflushed_bytes(&self, bytes: u64);
 

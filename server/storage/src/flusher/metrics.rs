@@ -1,6 +1,6 @@
 //! What the flusher measures. A scrape reads it.
 
-use keystead_counters::{Gauge, Histogram, doubling};
+use keystead_counters::{Counter, Gauge, Histogram, doubling};
 
 /// From 1 ms to 8 s.
 static COMMITS: [u64; 14] = doubling(1_000_000);
@@ -20,6 +20,8 @@ pub struct Metrics {
     pub defragmentations: Histogram,
     /// 1 while the store is being defragmented.
     pub defragmenting: Gauge,
+    /// The results of automatic defragmentations.
+    pub auto_defrag: AutoDefragCounts,
     /// The steps of physical compactions.
     pub compaction_steps: Histogram,
     /// Physical compactions as a whole.
@@ -28,12 +30,26 @@ pub struct Metrics {
     pub compacted_at_secs: Gauge,
 }
 
+/// How the automatic defragmentations have ended.
+#[derive(Debug, Default)]
+pub struct AutoDefragCounts {
+    /// The file was replaced.
+    pub done: Counter,
+    /// The disk had no room for the copy.
+    pub no_room: Counter,
+    /// The copy made way for more urgent work.
+    pub cancelled: Counter,
+    /// The copy failed for another reason.
+    pub failed: Counter,
+}
+
 impl Default for Metrics {
     fn default() -> Self {
         Self {
             commits: Histogram::new(&COMMITS),
             defragmentations: Histogram::new(&DEFRAGMENTATIONS),
             defragmenting: Gauge::default(),
+            auto_defrag: AutoDefragCounts::default(),
             compaction_steps: Histogram::new(&COMPACTION_STEPS),
             compactions: Histogram::new(&COMPACTIONS),
             compacted_at_secs: Gauge::default(),

@@ -2,8 +2,11 @@
 //!
 //! A member applies entries that are not synced yet, but the store must never be ahead of the log on disk. So a flush ends
 //! at the lesser of the applied and the synced position. Between flushes, the thread runs steps of physical compaction,
-//! writes checkpoints of the index, and reports how far the log may be purged. Applying entries never waits for this thread.
+//! writes checkpoints of the index, begins and ends defragmentations, and reports how far the log may be purged. Applying
+//! entries never waits for this thread.
 
+mod defrag;
+mod defrag_schedule;
 mod handle;
 mod host;
 mod metrics;
@@ -18,18 +21,20 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use keystead_mvcc::{self as mvcc, CompactStep, FlushError, Imported};
 use parking_lot::Mutex;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use defrag_schedule::AutoDefrag;
 pub use handle::Handle;
 pub use host::Host;
-pub use metrics::Metrics;
+pub use metrics::{AutoDefragCounts, Metrics};
 
-use crate::blocking::{self, Receiver, Sender, Worker, channel, simulated, sleep};
+use crate::blocking::{self, Receiver, Sender, Worker, channel, sleep};
 use crate::data_dir::Ballast;
 use crate::halt::halt;
 use crate::position::Position;
 use crate::wal::Wal;
+use defrag::Defrag;
 use handle::{Command, Shared};
 use retention::Retention;
 use space::Space;
@@ -38,8 +43,6 @@ use space::Space;
 const FLUSH_SPACING: Duration = Duration::from_millis(200);
 /// The pause after a failed flush.
 const RETRY: Duration = Duration::from_secs(1);
-/// The simulated duration of a defragmentation's copy.
-const SIMULATED_COPY: Duration = Duration::from_millis(300);
 
 /// The position before which the log may be purged.
 pub type Purgeable = watch::Receiver<Position>;
@@ -95,6 +98,8 @@ pub struct Options {
     pub checkpoint_interval: Duration,
     /// The pause between the steps of a physical compaction.
     pub compaction_pause: Duration,
+    /// When the store is defragmented without a request.
+    pub auto_defrag: AutoDefrag,
     /// About this many bytes of the log are kept although the store has them.
     pub wal_retained_bytes: u64,
     /// The largest size of a log segment.
@@ -166,7 +171,7 @@ pub fn start(
         // The last stop may have interrupted a compaction.
         next_step: Some(now),
         compacting_since: None,
-        defragmenting_since: None,
+        defrag: Defrag::new(options.auto_defrag),
         physically_compacted: physically_compacted_sender,
         purgeable: purgeable_sender,
         flusher,
@@ -202,7 +207,7 @@ struct Task {
     next_step: Option<Instant>,
     /// When the first step of the current compaction began.
     compacting_since: Option<Instant>,
-    defragmenting_since: Option<Instant>,
+    defrag: Defrag,
     physically_compacted: watch::Sender<i64>,
     purgeable: watch::Sender<Position>,
 }
@@ -225,13 +230,11 @@ impl Task {
                 }
                 // The store can compact only after it has flushed the compaction's own entry.
                 Some(Command::Compact) => self.flush_and_report().await,
-                Some(Command::Defragment(answer)) => self.begin_defragment(answer),
-                Some(Command::Copied(copied, answer)) => {
-                    let done = copied.and_then(|copied| self.flusher.finish_defragment(copied));
-                    self.report_defragmentation(done.is_ok());
-                    answer.send(io_result(done.map(|_| ()))).ok();
-                }
+                Some(Command::Defragment(answer)) => self.request_defragment(answer),
+                Some(Command::Copied(copied)) => self.finish_defragment(copied),
                 Some(Command::BeginImport(answer)) => {
+                    // The store is about to be replaced, and the import needs the disk.
+                    self.defrag.make_way();
                     answer.send(io_result(self.flusher.begin_import())).ok();
                 }
                 Some(Command::Install(imported, answer)) => {
@@ -265,6 +268,7 @@ impl Task {
         {
             self.checkpoint();
         }
+        self.defragment_if_due();
     }
 
     async fn flush_and_report(&mut self) {
@@ -296,6 +300,8 @@ impl Task {
         // The log may have grown since the last flush, and what waits now may need more space.
         self.space.reserve();
         if bound <= self.flushed {
+            // A flush does this too. An idle member must also give the space back.
+            self.flusher.remove_retired();
             self.space.refresh(&self.flusher);
             return Ok(());
         }
@@ -365,6 +371,7 @@ impl Task {
             .send_if_modified(|known| std::mem::replace(known, reached) != reached);
         if finished {
             self.report_compaction(reached, since.elapsed());
+            self.defrag.compacted();
         }
         if finished || self.next_step.is_none() {
             self.compacting_since = None;
@@ -386,43 +393,6 @@ impl Task {
             "current-db-size-in-use-bytes" = sizes.in_use_bytes,
             "finished scheduled compaction"
         );
-    }
-
-    fn report_defragmentation(&mut self, done: bool) {
-        let metrics = &self.metrics;
-        metrics.defragmenting.set(0);
-        let Some(since) = self.defragmenting_since.take().filter(|_| done) else {
-            return;
-        };
-        let took = since.elapsed();
-        metrics.defragmentations.observe_duration(took);
-        let sizes = self.store.sizes();
-        tracing::info!(
-            ?took,
-            "current-db-size-bytes" = sizes.total_bytes,
-            "current-db-size-in-use-bytes" = sizes.in_use_bytes,
-            "finished defragmenting directory"
-        );
-    }
-
-    /// The copy is made on another thread, so flushes continue.
-    fn begin_defragment(&mut self, answer: oneshot::Sender<io::Result<()>>) {
-        self.defragmenting_since = Some(Instant::now());
-        self.metrics.defragmenting.set(1);
-        let copy = self.flusher.begin_defragment();
-        let finish = self.commands.clone();
-        let copying = move || async move {
-            if simulated() {
-                sleep(SIMULATED_COPY).await;
-            } else {
-                keystead_platform::lower_priority();
-            }
-            // If the flusher has ended, the copy removes its files and the caller's channel closes.
-            finish.send(Command::Copied(copy.copy(), answer));
-        };
-        if let Err(error) = blocking::start("defragment", copying) {
-            tracing::error!(%error, "could not start a thread for a defragmentation");
-        }
     }
 
     fn install(&mut self, imported: Imported) -> io::Result<()> {

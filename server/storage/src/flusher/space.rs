@@ -86,6 +86,12 @@ impl Space {
         on_disk.min(flusher.free_in_map())
     }
 
+    /// Returns a function that tells the free space of the file system, on any thread.
+    pub(super) fn room(&self) -> impl Fn() -> u64 + Send + use<> {
+        let ballast = self.ballast.clone();
+        move || ballast.room()
+    }
+
     /// Whether to avoid using disk space that is not essential.
     pub(super) fn is_scarce(&self) -> bool {
         self.scarce

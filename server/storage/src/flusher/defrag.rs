@@ -1,0 +1,214 @@
+//! Runs defragmentations, those that operators request and those that the [schedule](super::defrag_schedule) asks for.
+//!
+//! One copy runs at a time, on a thread of its own, so flushes continue. An automatic copy must never cause harm: it makes
+//! way for a requested one, for a received snapshot and for the alarm NOSPACE, and it stops before the disk is full.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use keystead_mvcc::{Copied, FlushError, Read as _};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::defrag_schedule::{AutoDefrag, Schedule};
+use super::handle::Command;
+use super::{Task, io_result};
+use crate::blocking::{self, simulated, sleep};
+
+/// The simulated duration of a copy.
+const SIMULATED_COPY: Duration = Duration::from_millis(300);
+
+type Answer = oneshot::Sender<io::Result<()>>;
+
+/// The flusher's state for defragmentations.
+pub(super) struct Defrag {
+    schedule: Schedule,
+    running: Option<Running>,
+    /// Requests that came during the running copy, which may lack their compaction. They share the next one.
+    requests: Vec<Answer>,
+}
+
+/// A copy in progress. Dropping it cancels the copy.
+struct Running {
+    since: Instant,
+    /// Empty if the copy is automatic.
+    requests: Vec<Answer>,
+    cancelled: Arc<AtomicBool>,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Defrag {
+    pub(super) fn new(settings: AutoDefrag) -> Self {
+        Self {
+            schedule: Schedule::new(settings),
+            running: None,
+            requests: Vec::new(),
+        }
+    }
+
+    /// Notes that a physical compaction has finished.
+    pub(super) fn compacted(&mut self) {
+        self.schedule.compacted();
+    }
+
+    /// Cancels an automatic copy, and puts off the next one.
+    pub(super) fn make_way(&mut self) {
+        self.schedule.restart();
+        if let Some(running) = self.running.as_ref().filter(|it| it.requests.is_empty()) {
+            running.cancelled.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Task {
+    /// Begins an operator's defragmentation, at once or after the running copy.
+    pub(super) fn request_defragment(&mut self, answer: Answer) {
+        self.defrag.make_way();
+        self.defrag.requests.retain(|answer| !answer.is_closed());
+        self.defrag.requests.push(answer);
+        self.begin_requested();
+    }
+
+    /// Begins an automatic defragmentation if it is due and the member can afford it.
+    pub(super) fn defragment_if_due(&mut self) {
+        if self.space.is_scarce() || self.host.alarm_is_raised() {
+            // Compaction frees space, and must not wait for a copy.
+            return self.defrag.make_way();
+        }
+        let sizes = self.store.sizes();
+        let schedule = &mut self.defrag.schedule;
+        if self.defrag.running.is_some()
+            || !schedule.is_due(Instant::now(), &sizes, || self.host.rank())
+            || self.flusher.physically_compacted() < self.store.compacted()
+            || self.host.sends_snapshot()
+        {
+            return;
+        }
+        // Both files grow while the copy is made.
+        let needed_bytes = sizes.in_use_bytes + sizes.in_use_bytes / 4 + 2 * self.spare_bytes();
+        let room_bytes = self.space.room()();
+        if room_bytes < needed_bytes {
+            self.metrics.auto_defrag.no_room.add(1);
+            let retry = self.defrag.schedule.back_off();
+            tracing::warn!(
+                "needed-bytes" = needed_bytes,
+                "available-bytes" = room_bytes,
+                "retry-after" = ?retry,
+                "the disk has no room for an automatic defragmentation"
+            );
+            return;
+        }
+        tracing::info!(
+            "current-db-size-bytes" = sizes.total_bytes,
+            "current-db-size-in-use-bytes" = sizes.in_use_bytes,
+            "starting automatic defragmentation"
+        );
+        self.begin_copy(Vec::new(), self.spare_bytes());
+    }
+
+    /// Puts a finished copy in place, and reports the result.
+    pub(super) fn finish_defragment(&mut self, copied: Result<Copied, FlushError>) {
+        let Some(mut running) = self.defrag.running.take() else {
+            return;
+        };
+        let requests = std::mem::take(&mut running.requests);
+        let done = match copied {
+            // The store itself is unharmed, and the member must not end for work that it could have left undone.
+            Err(FlushError::Storage(error)) if requests.is_empty() => Err(io::Error::other(error)),
+            copied => io_result(copied.and_then(|it| self.flusher.finish_defragment(it))).map(drop),
+        };
+        self.metrics.defragmenting.set(0);
+        if requests.is_empty() {
+            self.count_automatic(&done, running.cancelled.load(Ordering::Relaxed));
+        }
+        if done.is_ok() {
+            self.defrag.schedule.succeeded();
+            self.report_defragmentation(running.since.elapsed());
+        }
+        for answer in requests {
+            let copy_error = |error: &io::Error| io::Error::new(error.kind(), error.to_string());
+            // The caller may have stopped waiting.
+            answer.send(done.as_ref().copied().map_err(copy_error)).ok();
+        }
+        self.begin_requested();
+    }
+
+    /// The free space that an automatic copy leaves on the disk, so that it never raises the alarm NOSPACE.
+    fn spare_bytes(&self) -> u64 {
+        2 * self.options.reserve_bytes
+    }
+
+    fn begin_requested(&mut self) {
+        if self.defrag.running.is_none() && !self.defrag.requests.is_empty() {
+            let requests = std::mem::take(&mut self.defrag.requests);
+            self.begin_copy(requests, 0);
+        }
+    }
+
+    /// Starts the copying thread. It gives up when less than `spare_bytes` are free on the disk.
+    fn begin_copy(&mut self, requests: Vec<Answer>, spare_bytes: u64) {
+        let cancelled = Arc::new(AtomicBool::new(false));
+        self.defrag.running = Some(Running {
+            since: Instant::now(),
+            requests,
+            cancelled: cancelled.clone(),
+        });
+        self.metrics.defragmenting.set(1);
+        let copy = self.flusher.begin_defragment();
+        let (finish, room) = (self.commands.clone(), self.space.room());
+        let copying = move || async move {
+            if simulated() {
+                sleep(SIMULATED_COPY).await;
+            } else {
+                keystead_platform::lower_priority();
+            }
+            let is_cancelled = || cancelled.load(Ordering::Relaxed);
+            let copied = match copy.copy_while(|| !is_cancelled() && room() >= spare_bytes) {
+                Err(FlushError::Cancelled) if !is_cancelled() => Err(FlushError::Full),
+                copied => copied,
+            };
+            // If the flusher has ended, the copy removes its files.
+            finish.send(Command::Copied(copied));
+        };
+        if let Err(error) = blocking::start("defragment", copying) {
+            tracing::error!(%error, "could not start a thread for a defragmentation");
+            let cancelled = Command::Copied(Err(FlushError::Cancelled));
+            self.commands.send(cancelled);
+        }
+    }
+
+    fn count_automatic(&mut self, done: &io::Result<()>, cancelled: bool) {
+        let counts = &self.metrics.auto_defrag;
+        let Err(error) = done else {
+            return counts.done.add(1);
+        };
+        if cancelled {
+            tracing::info!("the automatic defragmentation made way for more urgent work");
+            return counts.cancelled.add(1);
+        }
+        match error.kind() {
+            io::ErrorKind::StorageFull => counts.no_room.add(1),
+            _ => counts.failed.add(1),
+        }
+        let retry = self.defrag.schedule.back_off();
+        tracing::warn!(%error, "retry-after" = ?retry, "the automatic defragmentation failed");
+    }
+
+    fn report_defragmentation(&self, took: Duration) {
+        self.metrics.defragmentations.observe_duration(took);
+        let sizes = self.store.sizes();
+        tracing::info!(
+            ?took,
+            "current-db-size-bytes" = sizes.total_bytes,
+            "current-db-size-in-use-bytes" = sizes.in_use_bytes,
+            "finished defragmenting directory"
+        );
+    }
+}
