@@ -1,4 +1,7 @@
-//! Defragmentation: replaces the LMDB environment by a copy without free pages.
+//! Defragmentation: replaces the LMDB environment by a copy without free space.
+//!
+//! The rows are copied one by one. Compaction leaves pages of small rows up to three quarters empty, and LMDB's own copy
+//! would keep these pages as they are.
 //!
 //! ```text
 //! begin     pins physical compaction, so that no row is removed during the copy
@@ -7,17 +10,16 @@
 //! ```
 //! Readers wait only while one pointer is replaced. The old environment is removed after its last reader.
 
-use std::io;
 use std::sync::Arc;
 
 use crate::compaction_pin::CompactionPin;
 use crate::counters::AtomicCounters;
 use crate::durable_state::DurableState;
-use crate::env::{self, EnvNumber, Environment, Snapshot};
+use crate::env::{self, EnvNumber, Environment};
 use crate::flush::{FlushError, Flusher};
-use crate::read_ahead::CopyAhead;
+use crate::pacing::{CHUNK_BYTES, Pacer};
 use crate::store_dir;
-use crate::{ReadError, Revision, Row, StorageError};
+use crate::{Revision, Row, StorageError};
 
 /// How often the copying thread adds the rows that were flushed meanwhile. Each round leaves less for the flusher, which
 /// flushes nothing while it adds the rest.
@@ -35,6 +37,8 @@ pub struct Defragment {
 /// A finished copy. [`Flusher::finish_defragment`] puts it in place of the environment; dropping it removes its files.
 pub struct Copied {
     env: Arc<Environment>,
+    /// The first row that the copy may lack.
+    next: Revision,
     pin: CompactionPin,
 }
 
@@ -75,14 +79,14 @@ impl Flusher {
     /// [`FlushError::Overtaken`] when physical compaction removed rows during the copy: try again. Otherwise every
     /// kind. The old environment is still in place.
     pub fn finish_defragment(&mut self, copied: Copied) -> Result<Defragmented, FlushError> {
-        let Copied { env, pin } = copied;
+        let Copied { env, next, pin } = copied;
         // Only this thread breaks pins.
         if pin.is_broken() {
             return Err(FlushError::Overtaken);
         }
         let old = self.env();
         let before_bytes = old.sizes()?.0;
-        self.catch_up(&old, &env)?;
+        self.catch_up(&old, &env, next)?;
         store_dir::write(&self.shared.dir, env.number())?;
         env.keep();
         self.shared.state.write().env = env.clone();
@@ -98,67 +102,55 @@ impl Flusher {
         })
     }
 
-    /// Writes to `new` what was flushed to `old` after the copy.
-    fn catch_up(&self, old: &Arc<Environment>, new: &Arc<Environment>) -> Result<(), FlushError> {
-        append_newer_rows(old, new, self.shared.options.flush_txn_bytes, || Ok(()))?;
+    /// Writes to `new` what was flushed to `old` after the copy: the rows from `next` on, and the tables.
+    fn catch_up(
+        &self,
+        old: &Arc<Environment>,
+        new: &Arc<Environment>,
+        next: Revision,
+    ) -> Result<(), FlushError> {
+        let next = copy_rows(old, new, next, self.shared.options.flush_txn_bytes, || {
+            Ok(())
+        })?;
+        let source = old.snapshot()?;
+        // A damaged branch page can hide rows from a walk.
+        if new.snapshot()?.rows()? != source.rows()? {
+            return Err(source.damaged(next).into());
+        }
         let mut txn = new.write_txn()?;
         txn.clear_tables()?;
-        let source = old.snapshot()?;
         source.walk_tables(|key, value| txn.set(key, Some(value)))?;
         Ok(txn.commit(&self.durable)?)
     }
 }
 
-/// Appends to `new` the rows that `old` has now and `new` lacks, in transactions of `txn_bytes`. Calls `check` before each.
-fn append_newer_rows(
+/// Appends to `new` the rows from `next` on that `old` has now, in transactions of `txn_bytes`. Calls `committed` after
+/// each. Returns where the next call must continue.
+fn copy_rows(
     old: &Arc<Environment>,
-    new: &Arc<Environment>,
+    new: &Environment,
+    mut next: Revision,
     txn_bytes: usize,
-    check: impl Fn() -> Result<(), FlushError>,
-) -> Result<(), FlushError> {
-    let (upto, mut durable) = (durable_state(old)?.revision, durable_state(new)?);
-    while durable.revision < upto {
-        let source = old.snapshot()?;
-        check()?;
-        let rows = rows_after(&source, durable.revision, txn_bytes)?;
-        drop(source);
-        let Some(last) = rows.last() else {
-            break;
-        };
-        durable.revision = last.revision.main;
-        let mut txn = new.write_txn()?;
-        for row in &rows {
-            txn.append(row)?;
+    mut committed: impl FnMut() -> Result<(), FlushError>,
+) -> Result<Revision, FlushError> {
+    let durable = old.snapshot()?.durable().map_err(StorageError::from)?;
+    let upto = durable.unwrap_or_else(DurableState::empty).revision;
+    loop {
+        let (mut txn, mut bytes) = (new.write_txn()?, 0);
+        old.snapshot()?
+            .walk(next, upto, |revision, header, payload| {
+                let row = Row::new(revision, header, payload);
+                txn.append(&row)?;
+                bytes += row.cost();
+                next = revision.next();
+                Ok(bytes < txn_bytes)
+            })?;
+        if bytes == 0 {
+            return Ok(next);
         }
-        txn.commit(&durable)?;
+        txn.commit(&DurableState::empty())?;
+        committed()?;
     }
-    Ok(())
-}
-
-fn durable_state(env: &Arc<Environment>) -> Result<DurableState, StorageError> {
-    let durable = env.snapshot()?.durable()?;
-    Ok(durable.unwrap_or_else(DurableState::empty))
-}
-
-/// Reads whole revisions above `revision`, about `max_bytes` of them.
-fn rows_after(source: &Snapshot, revision: i64, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
-    let (mut rows, mut bytes) = (Vec::<Row>::new(), 0);
-    source.walk(
-        Revision::new(revision + 1, 0),
-        i64::MAX,
-        |revision, header, payload| {
-            let begins = rows
-                .last()
-                .is_some_and(|last| last.revision.main != revision.main);
-            if begins && bytes >= max_bytes {
-                return Ok(false);
-            }
-            bytes += payload.len();
-            rows.push(Row::new(revision, header, payload));
-            Ok(true)
-        },
-    )?;
-    Ok(rows)
 }
 
 impl Defragment {
@@ -182,9 +174,13 @@ impl Defragment {
             _ => Ok(()),
         };
         match self.write_copy(check) {
-            Ok(env) => {
+            Ok((env, next)) => {
                 env.retire();
-                Ok(Copied { env, pin: self.pin })
+                Ok(Copied {
+                    env,
+                    next,
+                    pin: self.pin,
+                })
             }
             Err(error) => {
                 drop(self.pin);
@@ -197,28 +193,39 @@ impl Defragment {
         }
     }
 
+    /// Returns the copy, and the first row that it may lack.
     fn write_copy(
         &self,
         check: impl Fn() -> Result<(), FlushError>,
-    ) -> Result<Arc<Environment>, FlushError> {
-        let (mut ahead, mut checked) = (CopyAhead::new(), Ok(()));
-        let dir = self.dir.join(self.number.name());
-        let copied = self.source.copy_to(&dir, |copied_bytes| {
-            checked = check();
-            if checked.is_err() {
-                return Err(io::ErrorKind::Interrupted.into());
-            }
-            if let Ok(snapshot) = self.source.snapshot() {
-                ahead.reach(&snapshot, copied_bytes);
-            }
-            Ok(())
-        });
-        checked?;
-        copied?;
+    ) -> Result<(Arc<Environment>, Revision), FlushError> {
+        check()?;
+        let mut next = self.copy_with_pauses(&check)?;
         let env = Arc::new(Environment::open(&self.dir, self.number, &self.options)?);
         for _ in 0..CATCH_UP_ROUNDS {
-            append_newer_rows(&self.source, &env, self.options.flush_txn_bytes, &check)?;
+            next = copy_rows(
+                &self.source,
+                &env,
+                next,
+                self.options.flush_txn_bytes,
+                &check,
+            )?;
         }
-        Ok(env)
+        Ok((env, next))
+    }
+
+    /// Creates the new environment with the rows that are durable now, and closes it. Each chunk is synced once, where an
+    /// ordinary commit would sync twice.
+    fn copy_with_pauses(
+        &self,
+        check: impl Fn() -> Result<(), FlushError>,
+    ) -> Result<Revision, FlushError> {
+        let env = Environment::open(&self.dir, self.number, &self.options)?;
+        env.defer_syncs()?;
+        let mut pacer = Pacer::start();
+        copy_rows(&self.source, &env, Revision::new(0, 0), CHUNK_BYTES, || {
+            env.sync()?;
+            pacer.pause();
+            check()
+        })
     }
 }

@@ -7,11 +7,9 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::ops::Bound;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
 
 use bytes::Bytes;
 use heed::{
@@ -273,33 +271,6 @@ impl Environment {
         }
         let in_use = pages as u64 * self.page_bytes;
         Ok((self.env.real_disk_size()?, in_use))
-    }
-
-    /// Writes a copy without free pages to `dir` and syncs it. LMDB would write as fast as it can, so it writes into a
-    /// pipe, and this function copies the pipe to the file with pauses. Before each chunk it calls `progress` with the bytes
-    /// written so far; an error of that call ends the copy.
-    pub(crate) fn copy_to(
-        &self,
-        dir: &Path,
-        progress: impl FnMut(u64) -> io::Result<()>,
-    ) -> Result<(), StorageError> {
-        fs::create_dir_all(dir)?;
-        let file = File::create(dir.join(DATA_FILE))?;
-        let (mut pages, pipe) = io::pipe()?;
-        let mut pipe = File::from(OwnedFd::from(pipe));
-        thread::scope(|scope| {
-            let copying = scope.spawn(move || {
-                self.env
-                    .copy_to_file(&mut pipe, heed::CompactionOption::Enabled)
-            });
-            let written = pacing::copy(&mut pages, &file, progress);
-            platform::abandon_pipe(pages);
-            let copied = copying.join().expect("LMDB does not panic");
-            // An error of the file may also have made LMDB's copy fail, so it is reported first.
-            written.map_err(heed::Error::Io).and(copied)
-        })?;
-        platform::sync_all(&file)?;
-        sync_dir(dir)
     }
 }
 

@@ -5,7 +5,7 @@
 //! compaction, index checkpoints and defragmentation.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -54,31 +54,6 @@ impl Pacer {
     }
 }
 
-/// Appends all of `from` to `file`, in chunks that are synced one by one. Before each chunk it calls `progress` with the
-/// bytes written so far.
-///
-/// # Errors
-/// The error of `progress`, the read, the write or the sync. The file then contains a part.
-pub(crate) fn copy(
-    from: &mut impl Read,
-    file: &File,
-    mut progress: impl FnMut(u64) -> io::Result<()>,
-) -> io::Result<()> {
-    let mut written_bytes = 0;
-    let mut pacer = Pacer::start();
-    let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-    loop {
-        progress(written_bytes)?;
-        chunk.clear();
-        let mut read = from.by_ref().take(CHUNK_BYTES as u64);
-        if read.read_to_end(&mut chunk)? == 0 {
-            return Ok(());
-        }
-        pacer.write_synced(file, &chunk)?;
-        written_bytes += chunk.len() as u64;
-    }
-}
-
 /// Truncates a file before it is removed. Removing a large file at once would delay every sync while the file system
 /// frees its blocks. One call frees a limited part. Returns true when the rest is small enough to be removed at once.
 ///
@@ -102,16 +77,6 @@ pub(crate) fn truncate(file: &File) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_paced_copy_is_complete() {
-        let bytes: Vec<_> = (0..3 * CHUNK_BYTES + 7).map(|i| (i / 251) as u8).collect();
-        let (mut file, mut copied) = (tempfile::tempfile().expect("a file"), Vec::new());
-        copy(&mut &bytes[..], &file, |_| Ok(())).expect("copies");
-        io::Seek::rewind(&mut file).expect("rewinds");
-        file.read_to_end(&mut copied).expect("reads");
-        assert!(copied == bytes);
-    }
 
     #[test]
     fn a_large_file_is_truncated_in_several_calls() {

@@ -54,7 +54,6 @@ pub(crate) struct Wanted<'a> {
 /// What was asked for.
 #[derive(Clone, Copy)]
 pub(crate) struct Asked {
-    pub bytes: u64,
     /// The first wanted row that a limit left out.
     pub next: Option<Revision>,
 }
@@ -104,10 +103,7 @@ impl<'a> PageTree<'a> {
     /// pages. `None` if a page could not be read or understood.
     pub(crate) fn ask(&self, wanted: &Wanted<'_>) -> Option<Asked> {
         let mut buffer = vec![0; self.page_bytes as usize];
-        let mut asked = Asked {
-            bytes: 0,
-            next: None,
-        };
+        let mut asked = Asked { next: None };
         let mut level = vec![Visit {
             page: self.root,
             first: Revision::new(0, 0),
@@ -126,7 +122,6 @@ impl<'a> PageTree<'a> {
             self.ask_for_runs(level.iter().map(|visit| (visit.page, 1)).collect());
         }
         if self.overflow_pages == 0 {
-            asked.bytes = level.len() as u64 * self.page_bytes;
             return Some(asked);
         }
         let runs = self.overflow_runs(&level, wanted, &mut asked, &mut buffer)?;
@@ -179,7 +174,6 @@ impl<'a> PageTree<'a> {
         let (mut runs, mut overflow_bytes) = (Vec::new(), 0);
         let most_pages = wanted.pages_per_row.min(wanted.max_bytes / self.page_bytes);
         for leaf in leaves {
-            asked.bytes += self.page_bytes;
             for node in self.nodes(leaf.page, LEAF_PAGE, buffer)? {
                 let is_wanted = |span: &Span| span.contains(&node.revision);
                 if number(node.header, 4, 2)? & OVERFLOW_NODE == 0
@@ -195,7 +189,6 @@ impl<'a> PageTree<'a> {
                 let pages = bytes.div_ceil(self.page_bytes).min(most_pages);
                 runs.push((number(node.rest, 0, 8)?, pages));
                 overflow_bytes += pages * self.page_bytes;
-                asked.bytes += pages * self.page_bytes;
             }
         }
         Some(runs)

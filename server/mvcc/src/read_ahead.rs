@@ -18,8 +18,6 @@ const ROWS_BYTES: u64 = 16 << 20;
 const CHECK_BYTES: usize = 32 << 10;
 /// What a row takes in a page beside its value.
 const NODE_BYTES: usize = 24;
-/// How far a copy reads ahead of what it has written. LMDB holds two buffers of 1 MiB in between.
-const COPY_LEAD_BYTES: u64 = (2 << 20) + WINDOW_BYTES;
 
 const END: Revision = Revision::new(i64::MAX, u32::MAX);
 
@@ -100,33 +98,6 @@ impl ScanAhead {
         if is_due {
             let asked = window(snapshot, revision, self.upto);
             self.next = Some(asked.and_then(|asked| asked.next).unwrap_or(END));
-        }
-    }
-}
-
-/// The read-ahead of LMDB's own copy, which walks the rows in order on another thread.
-pub(crate) struct CopyAhead {
-    /// The first row that was not asked for. `None` after the last one.
-    next: Option<Revision>,
-    asked_bytes: u64,
-}
-
-impl CopyAhead {
-    pub(crate) fn new() -> Self {
-        Self {
-            next: Some(Revision::new(0, 0)),
-            asked_bytes: 0,
-        }
-    }
-
-    /// Stays ahead of a copy that has written `copied_bytes`.
-    pub(crate) fn reach(&mut self, snapshot: &Snapshot, copied_bytes: u64) {
-        while self.asked_bytes < copied_bytes + COPY_LEAD_BYTES
-            && let Some(from) = self.next
-        {
-            let asked = window(snapshot, from, END);
-            self.asked_bytes += asked.map_or(0, |asked| asked.bytes);
-            self.next = asked.and_then(|asked| asked.next).filter(|&it| it > from);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Durability and disk space. "Durable" means that the data survives a power cut, so the drive's own cache is flushed too.
 
 use std::fs::File;
-use std::io::{self, PipeReader};
+use std::io;
 use std::path::Path;
 
 use crate::os;
@@ -75,11 +75,6 @@ pub fn read_ahead(file: &File, offset: u64, size_bytes: u64) {
 /// nothing where the file system has no such switch.
 pub fn overwrite_in_place(dir: &Path) {
     os::overwrite_in_place(dir);
-}
-
-/// Lets LMDB finish a copy into a pipe whose remaining contents are not wanted.
-pub fn abandon_pipe(pipe: PipeReader) {
-    os::abandon_pipe(pipe);
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::io::{self, PipeReader};
+use std::io;
 use std::num::NonZeroU64;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::SocketAddr;
@@ -80,11 +80,6 @@ pub fn overwrite_in_place(dir: &Path) {
     if let Ok(dir) = File::open(dir) {
         let _ = set(&dir);
     }
-}
-
-/// LMDB's next write fails, which ends the copy.
-pub fn abandon_pipe(pipe: PipeReader) {
-    drop(pipe);
 }
 
 /// The hard limit is the only one.

@@ -14,8 +14,8 @@ use std::time::Duration;
 use rustix::fs::{fcntl_fullfsync, fcntl_rdadvise};
 use rustix::io::{Errno, retry_on_intr};
 
+pub use crate::portable::drop_cached_pages;
 use crate::portable::{self, read_clock};
-pub use crate::portable::{abandon_pipe, drop_cached_pages};
 use crate::usage::ProcessUsage;
 
 /// Like fsync(2), such a write only hands the data to the drive, which may keep it in its cache.

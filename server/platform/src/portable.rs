@@ -1,7 +1,7 @@
 //! Stand-ins in plain POSIX for calls that only Linux has. macOS uses them, and the tests run them on Linux too.
 
 use std::fs::{self, File};
-use std::io::{self, PipeReader};
+use std::io;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::ptr;
@@ -64,13 +64,6 @@ pub fn drop_cached_pages(file: &File) -> io::Result<()> {
     }
 }
 
-/// Reads the pipe to its end. If it were closed instead, LMDB would wait for SIGPIPE, for ever on a system that discards a
-/// signal that the process ignores.
-pub fn abandon_pipe(mut pipe: PipeReader) {
-    // Reading an open pipe does not fail.
-    let _ = io::copy(&mut pipe, &mut io::sink());
-}
-
 /// The number of open file descriptors.
 pub fn open_files() -> io::Result<usize> {
     // The directory that is being read is open, too.
@@ -81,7 +74,6 @@ pub fn open_files() -> io::Result<usize> {
 mod tests {
     use std::io::Write as _;
     use std::os::unix::fs::FileExt as _;
-    use std::thread;
 
     use super::*;
 
@@ -145,14 +137,6 @@ mod tests {
         assert!(fs::read(file.path()).expect("reads") == [7; 70_001]);
         let unreadable = File::options().write(true).open(file.path());
         assert!(drop_cached_pages(&unreadable.expect("opens")).is_err());
-    }
-
-    #[test]
-    fn the_writer_of_an_abandoned_pipe_finishes_without_an_error() {
-        let (reader, mut writer) = io::pipe().expect("a pipe");
-        let writing = thread::spawn(move || writer.write_all(&vec![0; MIB as usize]));
-        abandon_pipe(reader);
-        writing.join().expect("ends").expect("writes");
     }
 
     #[test]

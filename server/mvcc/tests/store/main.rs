@@ -2,6 +2,7 @@
 
 mod compaction;
 mod copies;
+mod defragmentation;
 mod durability;
 mod full_map;
 mod harness;
