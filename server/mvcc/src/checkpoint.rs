@@ -7,13 +7,16 @@
 //! correct that when they are replayed. So the file is renamed into place only when every version that the index
 //! contained meanwhile is durable. A checkpoint is usable until physical compaction removes a row above its revision.
 //! Compaction of a large store therefore begins with a new checkpoint.
+//!
+//! Flushes and compaction steps run between the steps of a checkpoint. It then lacks versions that a start would drop
+//! anyway, because they are below the durable compaction revision.
 
 use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
 use crate::StorageError;
-use crate::checkpoint_state::{Checkpoints, WrittenCheckpoint};
+use crate::checkpoint_state::{Checkpoints, PartialCheckpoint, WrittenCheckpoint};
 use crate::counters::AtomicCounters;
 use crate::durable_state::DurableState;
 use crate::env::sync_dir;
@@ -39,78 +42,128 @@ pub struct Checkpointed {
 }
 
 impl Flusher {
-    /// Writes a checkpoint of the index at the durable revision. Readers and the writer continue meanwhile.
+    /// Writes a whole checkpoint of the index at the durable revision. Readers and the writer continue meanwhile.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`]. The previous checkpoint, if any, is still in use. Unlike after
-    /// a failed flush, the member may continue.
+    /// Those of [`Flusher::checkpoint_step`].
     pub fn checkpoint(&mut self) -> Result<Checkpointed, FlushError> {
         let revision = self.durable.revision;
-        if self.checkpoints.in_use == revision {
-            return Ok(Checkpointed {
-                revision,
-                in_use: true,
-            });
+        let is_old = |writing: &mut PartialCheckpoint| writing.revision < revision;
+        self.checkpoints.writing.take_if(is_old);
+        self.checkpoint_step()?;
+        while self.is_checkpointing() {
+            self.checkpoint_step()?;
         }
-        self.checkpoints.waiting = None;
-        self.checkpoints.rows_since = 0;
-        let depends_on = self.write_temporary(revision)?;
-        self.checkpoints.waiting = Some(WrittenCheckpoint {
-            revision,
-            depends_on,
-        });
-        let in_use = self.replace_checkpoint()?;
-        AtomicCounters::add(&self.shared.counters.checkpoints, 1);
+        let in_use = self.checkpoints.in_use == revision;
         Ok(Checkpointed { revision, in_use })
     }
 
-    /// Whether a checkpoint is worth writing now, because a start would have to read many rows.
+    /// Writes the next part of a checkpoint, or begins one at the durable revision. A whole checkpoint of a large index
+    /// takes seconds, so the caller must flush between the steps.
+    ///
+    /// # Errors
+    /// [`FlushError::Full`] and [`FlushError::Storage`]. The checkpoint is given up. The previous one is still in use,
+    /// unless a compaction needs its space. Unlike after a failed flush, the member may continue.
+    pub fn checkpoint_step(&mut self) -> Result<(), FlushError> {
+        let written = self.write_step().map_err(FlushError::from);
+        let target = self.durable.compacted;
+        let is_awaited = target
+            > self
+                .durable
+                .physically_compacted
+                .max(self.checkpoints.in_use);
+        if is_awaited && matches!(written, Err(FlushError::Full)) {
+            self.discard_checkpoints()?;
+            self.checkpoints.no_space_at = Some(target);
+        }
+        written
+    }
+
+    /// Whether a checkpoint was begun and needs further steps.
+    pub fn is_checkpointing(&self) -> bool {
+        self.checkpoints.writing.is_some()
+    }
+
+    /// Whether a checkpoint is worth beginning now, because a start would have to read many rows.
     ///
     /// # Errors
     /// [`FlushError::Storage`].
     pub fn checkpoint_is_due(&self) -> Result<bool, FlushError> {
         let rows = self.checkpoints.rows_since;
-        Ok(rows >= self.shared.options.checkpoint_min_rows
+        // A new checkpoint would overwrite the waiting one.
+        Ok(self.checkpoints.waiting.is_none()
+            && rows >= self.shared.options.checkpoint_min_rows
             && rows >= self.env().snapshot()?.rows()? / DUE_SHARE)
     }
 
-    /// Writes the index at `revision`. Returns the newest revision that the index contained meanwhile.
-    fn write_temporary(&self, revision: i64) -> Result<i64, StorageError> {
-        let file = File::create(self.shared.dir.join(INDEX_CHECKPOINT_TMP))?;
+    fn write_step(&mut self) -> Result<(), StorageError> {
+        let mut writing = match self.checkpoints.writing.take() {
+            Some(writing) => writing,
+            None if self.checkpoints.in_use == self.durable.revision => return Ok(()),
+            None => self.begin_checkpoint()?,
+        };
+        let Some(depends_on) = self.write_frames(&mut writing)? else {
+            self.checkpoints.writing = Some(writing);
+            return Ok(());
+        };
+        self.checkpoints.waiting = Some(WrittenCheckpoint {
+            revision: writing.revision,
+            depends_on,
+        });
+        self.replace_checkpoint()?;
+        AtomicCounters::add(&self.shared.counters.checkpoints, 1);
+        Ok(())
+    }
+
+    fn begin_checkpoint(&mut self) -> Result<PartialCheckpoint, StorageError> {
+        let revision = self.durable.revision;
+        self.checkpoints.waiting = None;
+        self.checkpoints.rows_since = 0;
+        Ok(PartialCheckpoint {
+            revision,
+            frames: Checkpoint::new(revision),
+            file: File::create(self.shared.dir.join(INDEX_CHECKPOINT_TMP))?,
+        })
+    }
+
+    /// Writes the frames of one step. After the last one, returns the newest revision that the index contained meanwhile.
+    fn write_frames(&self, writing: &mut PartialCheckpoint) -> Result<Option<i64>, StorageError> {
+        let mut left_bytes = self.shared.options.checkpoint_step_bytes.max(1);
         let mut pacer = Pacer::start();
-        let mut checkpoint = Checkpoint::new(revision);
         let mut frames = Vec::new();
-        loop {
+        while left_bytes > 0 {
             let state = self.shared.state.read();
-            let more = checkpoint.step(&state.index, &mut frames);
+            let more = writing.frames.step(&state.index, &mut frames);
             let newest = state.index.newest();
             drop(state);
-            if frames.len() >= CHUNK_BYTES || !more {
-                pacer.write_synced(&file, &frames)?;
+            if frames.len() >= CHUNK_BYTES.min(left_bytes) || !more {
+                pacer.write_synced(&writing.file, &frames)?;
+                left_bytes = left_bytes.saturating_sub(frames.len());
                 frames.clear();
             }
             if !more {
-                keystead_platform::sync_all(&file)?;
-                return Ok(newest);
+                keystead_platform::sync_all(&writing.file)?;
+                return Ok(Some(newest));
             }
         }
+        Ok(None)
     }
 
-    /// Puts the waiting checkpoint in place if all rows that it depends on are durable. Returns whether it did.
-    pub(crate) fn replace_checkpoint(&mut self) -> Result<bool, StorageError> {
+    /// Puts the waiting checkpoint in place if all rows that it depends on are durable.
+    pub(crate) fn replace_checkpoint(&mut self) -> Result<(), StorageError> {
         let durable = self.durable.revision;
         let Some(waiting) = self
             .checkpoints
             .waiting
             .take_if(|waiting| waiting.depends_on <= durable)
         else {
-            return Ok(false);
+            return Ok(());
         };
         let dir = &self.shared.dir;
         fs::rename(dir.join(INDEX_CHECKPOINT_TMP), dir.join(INDEX_CHECKPOINT))?;
         sync_dir(dir)?;
         self.checkpoints.in_use = waiting.revision;
-        Ok(true)
+        Ok(())
     }
 
     /// Removes the checkpoint files of a store that is about to be replaced.
@@ -137,12 +190,8 @@ impl Flusher {
         }
         let waits = |waiting: &WrittenCheckpoint| waiting.revision >= revision;
         if !self.checkpoints.waiting.as_ref().is_some_and(waits) {
-            match self.checkpoint() {
-                Ok(_) => {}
-                Err(FlushError::Full) => {
-                    self.discard_checkpoints()?;
-                    self.checkpoints.no_space_at = Some(revision);
-                }
+            match self.checkpoint_step() {
+                Ok(()) | Err(FlushError::Full) => {}
                 Err(error) => return Err(error),
             }
         }

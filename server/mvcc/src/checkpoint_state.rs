@@ -1,12 +1,17 @@
 //! What the flusher remembers about index checkpoints between two calls.
 
-/// The checkpoint in use, and the one that waits to replace it.
+use std::fs::File;
+
+use crate::index::Checkpoint;
+
+/// The checkpoint in use, and the next one, which is being written or waits to replace it.
 #[derive(Default)]
 pub(crate) struct Checkpoints {
     /// The revision of the checkpoint in use; 0 for none.
     pub in_use: i64,
+    pub writing: Option<PartialCheckpoint>,
     pub waiting: Option<WrittenCheckpoint>,
-    /// About how many rows are newer than the last checkpoint written.
+    /// About how many rows are newer than the last checkpoint that was begun.
     pub rows_since: u64,
     /// The compaction revision for which no checkpoint could be written, because the disk was full. That compaction
     /// continues without one.
@@ -27,6 +32,13 @@ impl Checkpoints {
     pub(crate) fn add_rows(&mut self, rows: u64) {
         self.rows_since += rows;
     }
+}
+
+/// A checkpoint that needs further steps.
+pub(crate) struct PartialCheckpoint {
+    pub revision: i64,
+    pub frames: Checkpoint,
+    pub file: File,
 }
 
 /// A written checkpoint that is not in use yet.

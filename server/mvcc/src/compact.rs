@@ -20,7 +20,7 @@ use crate::counters::AtomicCounters;
 use crate::durable_state::DurableState;
 use crate::env::Snapshot;
 use crate::flush::{FlushError, Flusher};
-use crate::pacing::Pacer;
+use crate::pacing::{Pacer, read_cost};
 use crate::read_ahead;
 use crate::shared::{KEYS_PER_LOCK, SealedEntry};
 use crate::{DamagedRow, KeyValueRef, ReadError, Revision};
@@ -81,7 +81,7 @@ impl Flusher {
             done: false,
             blocked: true,
         };
-        self.break_lagging_pins(target);
+        self.break_lagging_pins(target)?;
         if !self.hash_before_removal()? {
             return Ok(CompactStep {
                 deleted: 0,
@@ -94,7 +94,10 @@ impl Flusher {
             return Ok(blocked);
         };
         if !self.checkpoint_covers(target)? {
-            return Ok(blocked);
+            return Ok(CompactStep {
+                blocked: !self.is_checkpointing(),
+                ..blocked
+            });
         }
         let step = self.find_superseded(target)?;
         let deleted = self.retry_once(|flusher| flusher.remove(&step, target))?;
@@ -149,13 +152,16 @@ impl Flusher {
         }
     }
 
-    /// Breaks the pins once too many revisions wait for compaction.
-    fn break_lagging_pins(&self, target: i64) {
-        if target - self.durable.physically_compacted
-            > self.shared.options.compaction_backlog_revisions
+    /// Breaks the pins once too many revisions wait for compaction. A larger store takes longer to export, so the bound
+    /// grows with it. Otherwise every compaction could end the transfer to a new member.
+    fn break_lagging_pins(&self, target: i64) -> Result<(), FlushError> {
+        let backlog = target - self.durable.physically_compacted;
+        if backlog > self.shared.options.compaction_backlog_revisions
+            && backlog.unsigned_abs() > self.env().snapshot()?.rows()? / 2
         {
             self.shared.compaction_pins.break_all();
         }
+        Ok(())
     }
 
     fn find_superseded(&self, target: i64) -> Result<Step, FlushError> {
@@ -183,7 +189,7 @@ impl Flusher {
                     found.finished = false;
                     return Ok(false);
                 }
-                left = left.saturating_sub(1);
+                left = left.saturating_sub(read_cost(payload));
                 pacer.pause();
                 found.next = revision.next();
                 let removes_itself = header.tombstone

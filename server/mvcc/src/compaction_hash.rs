@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 
 use crate::env::Snapshot;
 use crate::hash_bytes::{BUCKET, bucket_key};
+use crate::pacing::read_cost;
 use crate::row::Header;
 use crate::{HashKv, ReadError, Revision};
 
@@ -117,7 +118,7 @@ impl CompactionHash {
         }
     }
 
-    /// Hashes at most `rows` more rows. Returns true when the hash is complete.
+    /// Hashes at most `rows` more rows, or fewer large ones. Returns true when the hash is complete.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] and [`ReadError::Storage`]: this compaction leaves no hash.
@@ -136,7 +137,7 @@ impl CompactionHash {
             if rows == 0 {
                 return Ok(false);
             }
-            rows -= 1;
+            rows = rows.saturating_sub(read_cost(payload));
             self.next = revision.next();
             self.newer.add(revision, header, payload);
             self.live_keys_added += i64::from(!header.tombstone);
@@ -168,7 +169,7 @@ impl CompactionHash {
             if rows == 0 {
                 return Ok(false);
             }
-            rows -= 1;
+            rows = rows.saturating_sub(read_cost(payload));
             self.next = revision.next();
             // A tombstone exactly at the previous compaction revision is never part of a hash.
             if header.tombstone {

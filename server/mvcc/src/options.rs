@@ -14,14 +14,18 @@ pub struct Options {
     /// The size of one flush transaction. A log entry is never split, so a larger entry gets a larger transaction. LMDB
     /// keeps the memory that its largest transaction needed.
     pub flush_txn_bytes: usize,
-    /// About how many rows one step of physical compaction removes. It reads up to 16 times as many.
+    /// About how many rows one step of physical compaction removes. It reads up to 16 times as many, or fewer
+    /// large ones.
     pub compact_step_rows: usize,
     /// How many read transactions may be open at once: two for each reading thread, and a margin.
     pub max_readers: u32,
-    /// An export blocks physical compaction. When this many revisions wait for compaction, the export is aborted.
+    /// An export blocks physical compaction. When this many revisions wait for compaction, and they are more than half of
+    /// the store's rows, the export is aborted.
     pub compaction_backlog_revisions: i64,
     /// No index checkpoint is written for fewer new rows than this: reading them at start is faster.
     pub checkpoint_min_rows: u64,
+    /// About how much of an index checkpoint one step writes. The default holds half a million small keys.
+    pub checkpoint_step_bytes: usize,
 }
 
 const GIB: u64 = 1 << 30;
@@ -37,6 +41,7 @@ impl Default for Options {
             max_readers: 512,
             compaction_backlog_revisions: 1_000_000,
             checkpoint_min_rows: 50_000,
+            checkpoint_step_bytes: 4 << 20,
         }
     }
 }

@@ -20,6 +20,14 @@ const TRUNCATE_STEP_BYTES: u64 = 8 << 20;
 /// How much of a file one call frees.
 const TRUNCATE_CALL_BYTES: u64 = 64 * TRUNCATE_STEP_BYTES;
 
+/// Reading this much of a row takes about as long as finding a row.
+const ROW_COST_BYTES: usize = 512;
+
+/// How many small rows take as long to read as this one. Steps that count rows use it, because flushes wait for them.
+pub(crate) fn read_cost(payload: &[u8]) -> usize {
+    1 + payload.len() / ROW_COST_BYTES
+}
+
 /// Pauses background work for as long as it has run.
 pub(crate) struct Pacer {
     working_since: Instant,

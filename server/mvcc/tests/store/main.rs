@@ -10,4 +10,5 @@ mod kill;
 mod model;
 mod power_loss;
 mod random_programs;
+mod steps;
 mod threads;

@@ -18,6 +18,7 @@ enum Step {
     },
     Compact,
     Checkpoint,
+    CheckpointPart,
     Defragment {
         puts_meanwhile: u8,
     },
@@ -90,6 +91,7 @@ fn step() -> impl Strategy<Value = Step> {
         3 => (0usize..4).prop_map(|spared| Step::Flush { spared }),
         4 => Just(Step::Compact),
         1 => Just(Step::Checkpoint),
+        2 => Just(Step::CheckpointPart),
         1 => (0u8..4).prop_map(|puts_meanwhile| Step::Defragment { puts_meanwhile }),
         1 => Just(Step::Crash),
         1 => Just(Step::OpenCopy),
@@ -113,6 +115,7 @@ fn run(mut harness: Harness, step: &Step, counted: &Mutex<Counters>) -> Harness 
         Step::Flush { spared } => harness.flush(*spared),
         Step::Compact => drop(harness.flusher.compact_step().expect("a step")),
         Step::Checkpoint => drop(harness.flusher.checkpoint().expect("a checkpoint")),
+        Step::CheckpointPart => harness.flusher.checkpoint_step().expect("a step"),
         Step::Defragment { puts_meanwhile } => {
             let copied = harness.flusher.begin_defragment().copy().expect("copied");
             for _ in 0..*puts_meanwhile {
@@ -155,7 +158,10 @@ fn the_store_agrees_with_the_model_after_any_program() {
     let counted = Mutex::new(Counters::default());
     let mut runner = TestRunner::new(config());
     let ran = runner.run(&vec(step(), 1..40), |steps| {
-        let mut harness = Harness::new(tiny());
+        let mut harness = Harness::new(Options {
+            checkpoint_step_bytes: 1,
+            ..tiny()
+        });
         for step in &steps {
             harness = run(harness, step, &counted);
         }

@@ -167,6 +167,7 @@ pub fn start(
         metrics,
         flushed,
         last_attempt: now,
+        steps_until: now,
         checkpointed: now,
         // The last stop may have interrupted a compaction.
         next_step: Some(now),
@@ -202,6 +203,9 @@ struct Task {
     space: Space,
     flushed: Position,
     last_attempt: Instant,
+    /// After a flush, the steps of compactions and checkpoints get as much time as it took, up to `FLUSH_SPACING`.
+    /// Otherwise they would fall behind writers that keep the flusher busy.
+    steps_until: Instant,
     checkpointed: Instant,
     /// When the next step of physical compaction is due; `None` if there is nothing to compact.
     next_step: Option<Instant>,
@@ -216,14 +220,7 @@ impl Task {
     async fn run(mut self) {
         loop {
             match self.inbox.receive(self.wait()).await {
-                Some(Command::Due) => {
-                    let spacing = FLUSH_SPACING.min(self.options.interval);
-                    sleep(spacing.saturating_sub(self.last_attempt.elapsed())).await;
-                    self.shared.due.store(false, Ordering::Release);
-                    self.flush_and_report().await;
-                    // Under constant load the queue never becomes empty, so the periodic work runs here too.
-                    self.run_periodic_work().await;
-                }
+                Some(Command::Due) | None => self.run_periodic_work().await,
                 Some(Command::Flush(answer)) => {
                     // The caller may have stopped waiting. The same holds for the answers below.
                     answer.send(self.flush()).ok();
@@ -242,31 +239,50 @@ impl Task {
                 }
                 Some(Command::Stop { cleanly: true }) => return self.finish(),
                 Some(Command::Stop { cleanly: false }) => return,
-                None => self.run_periodic_work().await,
             }
         }
     }
 
     /// The time until the next periodic work. Commands are handled first even while a compaction is in progress.
     fn wait(&self) -> Duration {
-        let next_flush = self.last_attempt + self.options.interval;
+        if self.flusher.is_checkpointing() {
+            return Duration::ZERO;
+        }
+        let next_flush = self.next_flush();
         let next = self
             .next_step
             .map_or(next_flush, |step| step.min(next_flush));
         next.saturating_duration_since(Instant::now())
     }
 
+    fn next_flush(&self) -> Instant {
+        let interval = match self.shared.due.load(Ordering::Acquire) {
+            true => FLUSH_SPACING.min(self.options.interval),
+            false => self.options.interval,
+        };
+        let next = self.last_attempt + interval;
+        match self.next_step.is_some() || self.flusher.is_checkpointing() {
+            true => next.max(self.steps_until),
+            false => next,
+        }
+    }
+
     async fn run_periodic_work(&mut self) {
-        if self.last_attempt.elapsed() >= self.options.interval {
+        let began = Instant::now();
+        if self.next_flush() <= began {
+            self.shared.due.store(false, Ordering::Release);
             self.flush_and_report().await;
+            self.steps_until = Instant::now() + began.elapsed().min(FLUSH_SPACING);
         }
         if self.next_step.is_some_and(|step| step <= Instant::now()) {
             self.compact_step().await;
         }
-        if self.checkpointed.elapsed() >= self.options.checkpoint_interval
+        if self.flusher.is_checkpointing()
+            || self.checkpointed.elapsed() >= self.options.checkpoint_interval
             || self.start_would_be_slow()
         {
-            self.checkpoint();
+            warn_on_failed_checkpoint(self.flusher.checkpoint_step());
+            self.checkpointed = Instant::now();
         }
         self.defragment_if_due();
     }
@@ -409,21 +425,20 @@ impl Task {
         })
     }
 
-    fn checkpoint(&mut self) {
-        self.checkpointed = Instant::now();
-        // Without a checkpoint the next start takes longer but yields the same state.
-        if let Err(error) = self.flusher.checkpoint() {
-            tracing::warn!(%error, "could not write a checkpoint of the index; the next start will take longer");
-        }
-    }
-
     fn finish(mut self) {
         match self.flush() {
-            Ok(()) => self.checkpoint(),
+            Ok(()) => warn_on_failed_checkpoint(self.flusher.checkpoint()),
             Err(error) => {
                 tracing::warn!(%error, "the final flush failed; the next start will replay the log")
             }
         }
+    }
+}
+
+/// Without a checkpoint the next start takes longer but yields the same state.
+fn warn_on_failed_checkpoint<T>(written: Result<T, FlushError>) {
+    if let Err(error) = written {
+        tracing::warn!(%error, "could not write a checkpoint of the index; the next start will take longer");
     }
 }
 
