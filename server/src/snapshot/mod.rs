@@ -17,6 +17,7 @@ mod buckets;
 mod cut;
 mod difference;
 mod etcd_log;
+mod paced_file;
 mod progress;
 mod replaced;
 mod replay;

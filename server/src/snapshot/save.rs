@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 
 use super::buckets::{self, Facts};
+use super::paced_file::PacedFile;
 
 /// How many bytes to read at a time from the store and from the finished file.
 const READ_BYTES: usize = 1 << 20;
@@ -47,8 +48,9 @@ pub(crate) fn build(store: &Store, term: u64, version: &str, dir: &Path) -> io::
         version: version.to_owned(),
     };
     let mut file = tempfile::tempfile_in(dir)?;
+    let paced = PacedFile::new(&file, store.sizes().in_use_bytes);
     let bytes = buckets::write(
-        BufWriter::with_capacity(WRITE_BYTES, &mut file),
+        BufWriter::with_capacity(WRITE_BYTES, paced),
         &facts,
         rows(&mut export),
     )?;
