@@ -97,15 +97,13 @@ pub async fn run(plan: &Plan, servers: &[Server], pids: &[u32]) -> Result<Value>
     };
     let server = Usage::of_all(pids)?.zip(server);
     let server = server.map(|(end, begin)| end.since(&begin));
-    let per_operation = |amount: f64| amount / operations.max(1) as f64;
-    let cpu_us = |usage: Usage| per_operation(usage.cpu.as_secs_f64() * 1e6);
+    let cpu_us = |usage: Usage| usage.cpu.as_secs_f64() * 1e6 / operations.max(1) as f64;
     Ok(json!({
         "operations": operations,
         "errors": objects.measured.errors(),
         "elapsed_secs": begin.elapsed().as_secs_f64(),
         "own_cpu_us": cpu_us(Usage::own()?.since(&own)),
         "server_cpu_us": server.map(cpu_us),
-        "server_written_bytes": server.map(|usage| per_operation(usage.written_bytes as f64)),
         "latency": objects.measured.json(),
     }))
 }
