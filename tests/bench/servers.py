@@ -149,6 +149,8 @@ def new_cluster(
     name: str, command: list[str], parent: str | None, size: int = 1, quota_bytes: int = QUOTA_BYTES
 ) -> Iterator[Cluster]:
     """A cluster that serves during the block. Its files are below `parent`, and are removed afterwards."""
+    # Without this, SIGTERM would leave the members and their files behind.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="keystead-bench-", dir=parent) as scratch:
         cluster = Cluster(name, command, Path(scratch), size, quota_bytes=quota_bytes)
         try:
