@@ -13,15 +13,19 @@ use keystead_proto::etcdserverpb::{
 use crate::compare::holds;
 use crate::cost_estimate::sum;
 use crate::range;
-use crate::request::{Request, Requests};
+use crate::request::{Command, Request, Requests};
 
 /// The most rows that the next entry reads from the file of `store`. `u64::MAX` if that cannot be told quickly.
 pub fn stored_rows(store: &Store, requests: &Requests) -> u64 {
-    let commands = requests.commands.iter();
-    sum(commands.map(|command| match &command.request {
+    of_commands(store, &requests.commands)
+}
+
+fn of_commands(store: &Store, commands: &[Command]) -> u64 {
+    sum(commands.iter().map(|command| match &command.request {
         Request::Put(request) => of_put(store, request),
         Request::DeleteRange(request) => of_delete(store, request),
         Request::Txn(request) => of_txn(store, request),
+        Request::Follow(follow) => of_commands(store, &follow.commands),
         _ => 0,
     }))
 }
