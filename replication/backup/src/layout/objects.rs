@@ -129,7 +129,8 @@ pub(crate) async fn read_head(storage: &Storage, folder: Folder) -> Result<Head,
 }
 
 fn checksum(name: &str, bytes: &[u8]) -> [u8; 4] {
-    crc32c::crc32c_append(crc32c::crc32c(name.as_bytes()), bytes).to_le_bytes()
+    keystead_checksum::crc32c_append(keystead_checksum::crc32c(name.as_bytes()), bytes)
+        .to_le_bytes()
 }
 
 fn damaged(name: &str, reason: impl ToString) -> Error {

@@ -39,7 +39,7 @@ pub(super) fn of_users(auth_revision: u64, auth_enabled: bool) -> u32 {
 /// The checksum of the rows of one revision.
 pub(super) fn of_rows<'a>(rows: impl IntoIterator<Item = &'a CopiedRow>) -> u32 {
     rows.into_iter().fold(0, |checksum, row| {
-        let checksum = crc32c::crc32c_append(checksum, &[u8::from(row.tombstone)]);
-        crc32c::crc32c_append(checksum, &row.key_value).max(1)
+        let checksum = keystead_checksum::crc32c_append(checksum, &[u8::from(row.tombstone)]);
+        keystead_checksum::crc32c_append(checksum, &row.key_value).max(1)
     })
 }
