@@ -2,4 +2,5 @@
 
 mod backup;
 mod feed;
+mod roles;
 mod standby;
