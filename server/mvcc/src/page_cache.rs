@@ -4,7 +4,7 @@
 //! be asked first, because finding the row already touches its pages. So the store goes by what reads have met:
 //!
 //! ```text
-//!          1,000 rows in a row without a wait, and the last wait 10 s ago
+//!          1,000 rows in a row without a wait, and the last wait 1 s ago
 //!   cold ─────────────────────────────────────────────────────────────────▶ warm
 //! (at start) ◀──────────────────────── any row waits ──────────────────────
 //! ```
@@ -28,7 +28,8 @@ use crate::{ReadError, Revision, Row, StorageError, Store};
 /// A cold store becomes warm after this many rows were read without a wait.
 const WARM_AFTER_ROWS: usize = 1000;
 /// It stays cold for this long after a wait. So a thread that must not wait does it at most once in this time.
-const COLD_FOR: Duration = Duration::from_secs(10);
+/// A longer time would let rare waits keep all reads on other threads, where they cost several times the CPU.
+const COLD_FOR: Duration = Duration::from_secs(1);
 /// A row that is read faster than this has not waited for any disk, so the system is not asked.
 const FASTEST_DISK: Duration = Duration::from_micros(10);
 /// One call of [`without_waiting`] reads at most this many rows from LMDB, which takes about a millisecond.
