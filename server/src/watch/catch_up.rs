@@ -58,6 +58,7 @@ impl<H: History> Core<H> {
             from,
             upto,
             with_previous,
+            send_buffer_bytes: self.limits.send_buffer_bytes,
         };
         if let Some(round) = self.history.now(|history| read.run(history)) {
             return self.end_round(stream, round);

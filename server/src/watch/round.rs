@@ -9,8 +9,8 @@ use super::event::key_of;
 use super::history::{History, PreviousVersions, previous};
 use super::registry::Registry;
 
-/// The most bytes of rows that a round reads, about what a send buffer holds. It reads as many
-/// bytes of previous versions. The last revision may exceed both.
+/// The most bytes of rows that a round reads, about what a send buffer holds. The last revision may
+/// exceed it.
 const ROUND_BYTES: usize = 256 << 10;
 /// How many previous versions are asked of the disk together.
 const PREVIOUS_AHEAD: usize = 64;
@@ -21,6 +21,9 @@ pub(super) struct RoundRead {
     pub(super) upto: i64,
     /// The keys whose previous versions are needed.
     pub(super) with_previous: Registry,
+    /// The round ends with the revision at which these keys' events have this many bytes. More
+    /// could not be sent, and would be read again.
+    pub(super) send_buffer_bytes: usize,
 }
 
 /// What a round has read.
@@ -67,9 +70,9 @@ impl RoundRead {
                 history.read_ahead(&next.filter_map(|row| row.previous).collect::<Vec<_>>());
             }
             let version = previous(history, row);
-            bytes += version.as_ref().map_or(0, Bytes::len);
+            bytes += row.payload.len() + version.as_ref().map_or(0, Bytes::len);
             versions.insert(row.revision, version);
-            if bytes >= ROUND_BYTES {
+            if bytes >= self.send_buffer_bytes {
                 last = row.revision.main;
             }
         }
