@@ -16,6 +16,8 @@ use crate::conformance::requests::{compact, delete_range, put, range, watch};
 
 /// Without read-ahead, each thread waits for one page at a time.
 const TOGETHER_BYTES: u64 = 32 << 10;
+/// The first reads of a start do not count: when LMDB opens the file, the system reads ahead of its head.
+const HEAD_BYTES: u64 = 384 << 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_page_of_scattered_values_is_read_together_and_nothing_beside_it() {
@@ -73,7 +75,7 @@ async fn scans_of_the_history_read_ahead() {
     member.0.server.terminate();
     std::fs::remove_file(member.0.data().join("member/store/index")).expect("a stop writes it");
     let held = member.hold_reads();
-    reads_ahead("a start", held, member.0.server.restart()).await;
+    reads_ahead_after(HEAD_BYTES, "a start", held, member.0.server.restart()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -103,7 +105,7 @@ async fn a_compaction_reads_ahead_for_the_rows_that_it_removes() {
     server.set_flag("--compaction-sleep-interval", "10ms");
     server.set_flag("--compaction-batch-limit", "10000");
     let finished = |server: &Server| server.log().matches("finished scheduled").count();
-    reads_ahead("a compaction", held, async {
+    reads_ahead_after(HEAD_BYTES, "a compaction", held, async {
         server.restart().await;
         let is_done = async || (finished(server) == 2).then_some(());
         eventually("the compaction", is_done).await;
@@ -113,6 +115,16 @@ async fn a_compaction_reads_ahead_for_the_rows_that_it_removes() {
 
 /// Runs `work` on a disk that answers in rounds. Requires that one round has many pages, and returns the bytes of all rounds.
 async fn reads_ahead(what: &str, held: HeldReads, work: impl Future<Output = ()>) -> u64 {
+    reads_ahead_after(0, what, held, work).await
+}
+
+/// Like [`reads_ahead`], but the round with many pages must end after the first `head_bytes`.
+async fn reads_ahead_after(
+    head_bytes: u64,
+    what: &str,
+    held: HeldReads,
+    work: impl Future<Output = ()>,
+) -> u64 {
     let mut work = pin!(timeout(TIMEOUT, work));
     let (mut most_bytes, mut all_bytes) = (0, 0);
     loop {
@@ -120,8 +132,10 @@ async fn reads_ahead(what: &str, held: HeldReads, work: impl Future<Output = ()>
             done = &mut work => break done.unwrap_or_else(|_| panic!("{what} did not end")),
             () = sleep(Duration::from_millis(2)) => {
                 let bytes = held.answer();
-                most_bytes = most_bytes.max(bytes);
                 all_bytes += bytes;
+                if all_bytes > head_bytes {
+                    most_bytes = most_bytes.max(bytes);
+                }
             }
         }
     }
