@@ -132,6 +132,9 @@ impl CommandError {
             lines.push("the change may have been applied: check before you repeat it".to_owned());
         }
         let advice = match kind {
+            Kind::Unavailable if self.message.contains("rpc not supported for learner") => {
+                "`keystead endpoint status` shows which endpoints are learners, standbys or demoted"
+            }
             Kind::Unavailable | Kind::DeadlineExceeded if endpoints.is_empty() => return lines,
             Kind::Unavailable => {
                 let tried = endpoints.join(", ");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use keystead_proto::etcdserverpb::SnapshotRequest;
+use keystead_proto::internal::Role;
 use keystead_state::Refusal;
 use tokio::sync::mpsc;
 
@@ -49,13 +50,23 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
 async fn build(member: &LocalMember, metadata: &Metadata) -> Result<Snapshot, GrpcStatus> {
     member.require_root(metadata).await?;
     member.consensus.flush().await.map_err(failed)?;
+    require_complete(member)?;
     let store = member.reader.store().clone();
     let term = member.consensus.status().term;
     let data_dir = member.config.data_dir.clone();
     let building =
         spawn_low_priority(move || snapshot::build(&store, term, STORAGE_VERSION, &data_dir));
     let built = building.await.map_err(|_| Refusal::Stopped)?;
+    require_complete(member)?;
     built.map_err(failed)
+}
+
+/// The file of a half loaded store would restore without an error, and lack data.
+fn require_complete(member: &LocalMember) -> Result<(), Refusal> {
+    match member.role() {
+        Role::Loading => Err(Refusal::StillLoading),
+        Role::Primary | Role::Standby | Role::Demoted => Ok(()),
+    }
 }
 
 async fn send(

@@ -151,7 +151,7 @@ pub enum Refusal {
     /// Changes of a source do not continue where the store ends.
     #[error("the source's changes do not continue where this store ends")]
     OutOfOrder,
-    /// The store is incomplete, so the cluster cannot be promoted.
+    /// The store is incomplete, so the cluster can neither be promoted nor give a snapshot.
     #[error("the standby is still loading a snapshot of its source, so its data are incomplete")]
     StillLoading,
     /// Only a primary can be demoted.

@@ -151,6 +151,10 @@ fn a_new_standby_serves_nothing_then_old_data_and_after_its_promotion_everything
         let (writer, client) = (Client::of(&source).await, Client::of(&standby).await);
         assert_eq!(role(&client).await, Role::Loading);
         assert_eq!(read(&client, true).await.err(), refused());
+        let snapshot = client
+            .unary::<()>("/etcdserverpb.Maintenance/Snapshot", &())
+            .await;
+        assert!(snapshot.is_err_and(|(_, text)| text.contains("still loading")));
         let lease = writer.grant(600).await;
         writer.put("a", "v", lease).await;
         load(&standby, &source).await.expect("a load");

@@ -99,6 +99,36 @@ fn only_the_sources_alarms_refuse_the_sources_records() {
 }
 
 #[test]
+fn a_member_that_receives_the_leaders_store_gets_its_role_and_the_sources_alarms() {
+    let (mut leader, mut member) = (Machine::new(), Machine::new());
+    let first = [
+        rows([created("a", 9, 0)]),
+        alarm(Activate, 1, AlarmType::Nospace),
+    ];
+    feed(&mut leader, &first);
+    leader.flusher.flush(leader.position).expect("a flush");
+    let mut export = leader.reader.store().export().expect("an export");
+    let mut import = member.flusher.begin_import().expect("an import");
+    import
+        .rows(export.rows(usize::MAX).expect("rows"))
+        .expect("room");
+    let imported = import
+        .finish(export.cut(), export.tables())
+        .expect("a store");
+    member.position = member
+        .flusher
+        .install(imported)
+        .expect("it is installed")
+        .position;
+    member.state.reload(member.reader.store()).expect("a state");
+    assert_eq!(member.reader.role(), Role::Standby);
+    member.script([(
+        follow(&leader, &[put("refused", "v"), delete("a", "")], false),
+        "@10",
+    )]);
+}
+
+#[test]
 fn a_demotion_takes_effect_when_its_entry_ends() {
     let mut machine = Machine::new();
     let applied = machine.entry(&[demote(), put("a", "v")]);
