@@ -13,6 +13,8 @@ const BOLD: Style = Style::new().bold();
 
 /// Part of etcd's message for an unknown user or a wrong password.
 const WRONG_PASSWORD: &str = "authentication failed, invalid user ID or password";
+/// Part of the client's message for a call that a standby or a demoted cluster has refused.
+const NOT_PRIMARY: &str = "(etcdserver: rpc not supported for learner)";
 
 /// The exit codes. Those up to 6 and 128 are etcdctl's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,8 +134,8 @@ impl CommandError {
             lines.push("the change may have been applied: check before you repeat it".to_owned());
         }
         let advice = match kind {
-            Kind::Unavailable if self.message.contains("rpc not supported for learner") => {
-                "`keystead endpoint status` shows which endpoints are learners, standbys or demoted"
+            Kind::Unavailable if self.message.contains(NOT_PRIMARY) => {
+                "`keystead standby status` shows the cluster's role and its source"
             }
             Kind::Unavailable | Kind::DeadlineExceeded if endpoints.is_empty() => return lines,
             Kind::Unavailable => {
