@@ -137,5 +137,5 @@ fn decode(entry: wal::Entry) -> Result<AppliedEntry, DecodeError> {
 
 /// Backups and standbys store digests, so the formula must not change.
 fn digest(entry: &wal::Entry) -> u64 {
-    ((entry.id.term << 32) | u64::from(crc32c::crc32c(&entry.payload))).max(1)
+    ((entry.id.term << 32) | u64::from(keystead_checksum::crc32c(&entry.payload))).max(1)
 }

@@ -56,6 +56,10 @@ impl flusher::Host for Host {
         self.member_state.transfers.any()
     }
 
+    fn oldest_needed(&self) -> Option<Position> {
+        None
+    }
+
     fn rank(&self) -> u32 {
         0
     }
