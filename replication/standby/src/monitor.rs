@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use keystead_proto::internal::Role;
 use tokio::time::sleep;
 
-use crate::member::Member;
+use crate::member::{Member, whenever};
 use crate::problem::Problem;
 
 /// The pause between two questions. The lag is known only this precisely.
@@ -13,17 +13,19 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the future is dropped.
 pub(crate) async fn run(member: &Member) {
+    tokio::join!(
+        whenever(|| member.follows(), || keep_asking(member, ask_source)),
+        whenever(|| !member.follows(), || keep_asking(member, ask_old_source)),
+    );
+}
+
+async fn keep_asking(member: &Member, ask: impl AsyncFn(&Member) -> Option<Problem>) {
+    // What was found in the previous role does not apply.
+    member.progress.lock().source.set(None);
     loop {
-        let follows = member.follows();
-        let problem = match follows {
-            true => ask_source(member).await,
-            false => ask_old_source(member).await,
-        };
-        // A promotion in between makes the answer meaningless.
-        if member.follows() == follows {
-            member.progress.lock().source.set(problem.as_ref());
-            sleep(INTERVAL).await;
-        }
+        let problem = ask(member).await;
+        member.progress.lock().source.set(problem.as_ref());
+        sleep(INTERVAL).await;
     }
 }
 

@@ -61,6 +61,9 @@ impl Progress {
 
     /// Notes that this member has `revision`.
     pub(crate) fn reach(&mut self, revision: i64) {
+        if self.source_revision > 0 {
+            self.source_revision = self.source_revision.max(revision);
+        }
         while let Some(&(at, _)) = self.samples.front().filter(|first| first.1 <= revision) {
             self.caught_up_at = self.caught_up_at.max(Some(at));
             self.samples.pop_front();
