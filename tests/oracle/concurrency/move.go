@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"strings"
 	"time"
@@ -26,16 +27,14 @@ func move() error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*limit)
 	defer cancel()
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(120))
-	if err != nil {
-		return fmt.Errorf("session: %w", err)
-	}
+	var session *concurrency.Session
+	persist(func() error {
+		session, err = concurrency.NewSession(client, concurrency.WithTTL(120))
+		return err
+	})
 	own, other := concurrency.NewMutex(session, "move/locks/go"), concurrency.NewMutex(session, "move/locks/rust")
-	if err := own.Lock(ctx); err != nil {
-		return fmt.Errorf("lock: %w", err)
-	}
-	acquired := make(chan error, 1)
-	go func() { acquired <- other.Lock(ctx) }()
+	persist(func() error { return own.Lock(ctx) })
+	acquired := queueFor(ctx, client, other)
 	events := client.Watch(ctx, "move/data/", clientv3.WithPrefix(), clientv3.WithRev(1))
 
 	acknowledged, err := writeUntilStdinEnds(ctx, client, own)
@@ -52,10 +51,40 @@ func move() error {
 		return errors.New("the session ended")
 	default:
 	}
-	if err := own.Unlock(ctx); err != nil {
-		return fmt.Errorf("unlock: %w", err)
-	}
+	persist(func() error { return own.Unlock(ctx) })
 	return <-acquired
+}
+
+// persist repeats a step before or after the move, which an election on a busy machine may interrupt.
+func persist(step func() error) {
+	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		err := step()
+		if err == nil {
+			return
+		}
+		if time.Since(begin) > limit {
+			log.Fatalf("FAIL %v", err)
+		}
+	}
+}
+
+// queueFor returns when the mutex is in the queue of the other client's lock. The channel gets the result of its wait.
+func queueFor(ctx context.Context, client *clientv3.Client, mutex *concurrency.Mutex) <-chan error {
+	acquired := make(chan error, 1)
+	acquired <- errors.New("not asked yet")
+	persist(func() error {
+		select {
+		case <-acquired:
+			go func() { acquired <- mutex.Lock(ctx) }()
+		default:
+		}
+		queue, err := client.Get(ctx, "move/locks/rust/", clientv3.WithPrefix())
+		if err == nil && queue.Count < 2 {
+			return errors.New("the mutex is not in the queue")
+		}
+		return err
+	})
+	return acquired
 }
 
 func connectForMove() (*clientv3.Client, error) {

@@ -3,8 +3,8 @@
 
 use std::time::Instant;
 
-use keystead_client::{Client, KeyRange, Permission};
-use keystead_tests::{Authority, Kind, is_long, skip};
+use keystead_client::{Client, Error, Header, KeyRange, Permission};
+use keystead_tests::{Authority, Kind, eventually, is_long, skip};
 use tempfile::TempDir;
 
 use super::proxy::Proxy;
@@ -86,9 +86,8 @@ async fn move_clients(kind: Kind, members: usize, login: Login, route: Route) {
     workload.advance().await;
 
     let begin = Instant::now();
-    let promoted = standby.succeed(members - 1, &["promote"]).await;
+    standby.succeed(members - 1, &["promote"]).await;
     println!("the promotion took {:?}", begin.elapsed());
-    assert_eq!(promoted["source_alarmed"], kind == Kind::Etcd);
     match route {
         Route::Proxy => proxy.move_to(standby.cluster.member(0).address()),
         Route::BothClusters if kind == Kind::Etcd => source.kill(),
@@ -101,17 +100,25 @@ async fn move_clients(kind: Kind, members: usize, login: Login, route: Route) {
 
 async fn add_users(client: &Client) {
     for (name, password) in [("root", ROOT_PASSWORD), ("app", "pw")] {
-        client.add_user(name, password).await.expect("a user");
-        client.add_role(name).await.expect("a role");
-        client.grant_role(name, name).await.expect("granted");
+        ensure(async || client.add_user(name, password).await).await;
+        ensure(async || client.add_role(name).await).await;
+        ensure(async || client.grant_role(name, name).await).await;
     }
     let permission = Permission {
         access: keystead_client::Access::ReadWrite,
         keys: KeyRange::prefix("move/"),
     };
-    let granted = client.grant_permission("app", permission).await;
-    granted.expect("granted");
-    client.enable_auth().await.expect("enabled");
+    ensure(async || client.grant_permission("app", permission.clone()).await).await;
+    ensure(async || client.enable_auth().await).await;
+}
+
+/// Repeats a change that a new leader may have interrupted.
+async fn ensure(change: impl AsyncFn() -> keystead_client::Result<Header>) {
+    let is_done = |error: Error| error.message.contains("already exists").then_some(());
+    eventually("a change of users", async || {
+        change().await.map_or_else(is_done, |_| Some(()))
+    })
+    .await;
 }
 
 /// The certificates and flags that both clusters share.

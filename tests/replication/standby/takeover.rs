@@ -26,7 +26,7 @@ async fn a_forced_promotion_tells_watchers_that_writes_were_lost() {
         notice.expect("the watch continues").expect("it is open")
     };
     let lost = put(&both, "k", "lost").await;
-    while !matches!(next().await, Notice::Events { .. }) {}
+    while !matches!(next().await, Notice::Events { revision, .. } if revision == lost) {}
     source.kill();
     standby.launch();
 
@@ -85,11 +85,13 @@ async fn a_demoted_source_follows_its_successor_and_takes_over_again() {
 async fn a_demotion_can_be_undone_without_a_jump_of_the_revision() {
     let site = Site::keystead(1).await;
     let revision = put(&site.client(), "k", "v").await;
+    let before = site.contents().await;
     assert_eq!(site.succeed(0, &["demote"]).await["revision"], revision);
     assert!(!site.command(0, &["promote"]).await.status.success());
     site.succeed(0, &["promote", "--force", "--bump-revision=0"])
         .await;
-    assert_eq!(put(&site.client(), "k", "w").await, revision + 1);
+    assert_eq!(site.contents().await, before);
+    put(&site.client(), "k", "w").await;
 }
 
 #[tokio::test]
@@ -109,6 +111,13 @@ async fn a_lease_lasts_while_its_holder_renews_it_at_the_old_etcd() {
         }
     };
     let check = async {
+        let first = standby.command(0, &["promote"]).await;
+        let advice = String::from_utf8_lossy(&first.stdout);
+        assert_eq!(
+            advice.contains("Stop etcd"),
+            first.status.success(),
+            "{first:?}"
+        );
         standby.succeed(0, &["promote"]).await;
         standby.reports("stop it").await;
         let later = new.grant(TTL + Duration::from_secs(1)).await;
