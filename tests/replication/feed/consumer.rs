@@ -149,6 +149,8 @@ pub(super) fn client<'a>(servers: impl IntoIterator<Item = &'a Server>, user: &s
     let mut options = ConnectOptions::new(endpoints);
     options.credentials = Some(Credentials::new(user, "pw"));
     options.call.deadline = Duration::from_secs(30);
+    // A member retains its log only while the stream lasts, which a slow machine must not end.
+    options.keepalive_timeout = LIMIT;
     Client::lazy(options).expect("valid endpoints")
 }
 

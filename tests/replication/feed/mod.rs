@@ -43,6 +43,8 @@ async fn follow_program(mut s: Session, seed: u64) {
     };
     let kind = eventually("the kind", async || consumer.source.kind().await.ok());
     assert_eq!(kind.await, expected);
+    // etcd starts a new watch late, so the program's first compaction might overtake it.
+    consumer.reach(write(&writer, "first", "").await).await;
     let (mut random, is_running) = (Random::new(seed), Cell::new(true));
     let running = async {
         Program::new(seed).run(&mut s, STEPS).await;
