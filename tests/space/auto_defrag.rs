@@ -82,10 +82,12 @@ async fn an_automatic_copy_survives_a_kill_and_makes_way_for_a_requested_one() {
     let leftover = data.join("member/store/env-00000002/marker");
     fs::write(&leftover, "").expect("the copy has this directory");
 
-    let held = directory.hold_store_reads();
+    // The files cannot tell that a copy has begun: while the start removes the leftover, they look the same.
+    let copies = |server: &Server| server.log().matches("starting automatic").count();
+    let (held, earlier) = (directory.hold_store_reads(), copies(&server));
     server.launch();
-    let is_copying = || !leftover.exists() && environments(&data) == 2;
-    answer_until(&held, is_copying).await;
+    answer_until(&held, || copies(&server) > earlier).await;
+    assert!(!leftover.exists());
     let requested = async {
         server.answer_or_end().await.expect("it runs");
         DefragmentRequest {}.send(server.channel()).await
