@@ -40,6 +40,7 @@ impl<H: History> Core<H> {
                 self.end_round(stream, round);
             }
         }
+        self.send_owed_progress(stream);
         Poll::Ready(())
     }
 

@@ -278,6 +278,12 @@ pub(super) struct StreamState {
     pub(super) turn: i64,
     /// The round that is being read on a reader thread.
     pub(super) reading: Option<oneshot::Receiver<Round>>,
+    /// A live watcher fell behind for a previous version, and some watcher has been behind since.
+    pub(super) waits_for_disk: bool,
+    /// The published revisions at the oldest and the newest progress request that wait for an answer.
+    pub(super) owed_progress: Option<(i64, i64)>,
+    /// The newest revision of a queued event, or of a queued message without events.
+    pub(super) newest_sent: i64,
     /// The (start, slot) of each watcher that may start after the published revision.
     pub(super) future: BTreeSet<(i64, u32)>,
 }
@@ -364,6 +370,10 @@ impl<H: History> Core<H> {
             if let Some(unsent) =
                 self.deliver(slot, group, rows, &none_read, HeaderRevision::LastEvent)
             {
+                let stream = self.watchers[slot as usize].stream;
+                if self.has_room(stream) {
+                    self.streams[stream as usize].waits_for_disk = true;
+                }
                 self.leave_behind(slot, unsent);
             }
         }

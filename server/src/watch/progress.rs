@@ -1,7 +1,8 @@
 //! Progress messages. Each promises that all events up to its revision have been sent before it.
 //!
 //! If the promise does not hold yet, the hub sends nothing, not even later. The client must ask
-//! again.
+//! again. The exception is a stream that fell behind because a previous version had to come from
+//! the disk: its client could not avoid that, so the answer follows the events.
 
 use super::create::NO_WATCHER;
 use super::history::History;
@@ -12,19 +13,43 @@ impl<H: History> Core<H> {
     /// Answers a progress request with one message for the whole stream. It is sent only if every
     /// watcher has all events up to the published revision and no watcher starts later.
     pub(super) fn progress(&mut self, stream: u32) {
+        let published = self.published;
         let state = &mut self.streams[stream as usize];
-        while let Some(entry) = state.future.first().copied()
-            && entry.0 <= self.published
-        {
-            state.future.remove(&entry);
+        if state.behind.is_empty() || failpoint!(ProgressTooEarly) {
+            state.owed_progress = None;
+            self.send_progress(stream, published);
+        } else if state.waits_for_disk {
+            let oldest = state.owed_progress.map_or(published, |(oldest, _)| oldest);
+            state.owed_progress = Some((oldest, published));
         }
-        let is_current = state.behind.is_empty() || failpoint!(ProgressTooEarly);
-        if !state.watchers.is_empty() && is_current && state.future.is_empty() {
+    }
+
+    /// Answers the requests that came while the stream waited for the disk, once all watchers have
+    /// reached a request's revision. Under steady writes they may never reach the published one.
+    pub(super) fn send_owed_progress(&mut self, stream: u32) {
+        let published = self.published;
+        let state = &mut self.streams[stream as usize];
+        let slowest = state.behind.first().map(|(cursor, _)| *cursor);
+        state.waits_for_disk &= slowest.is_some();
+        let reached = slowest.map_or(published, |cursor| cursor - 1);
+        // Clients resume after the revision of a progress message, so it must not lie before an event that they have.
+        if let Some((oldest, newest)) = state.owed_progress
+            && reached >= oldest.max(state.newest_sent)
+        {
+            state.owed_progress = (reached < newest).then_some((newest, newest));
+            self.send_progress(stream, reached);
+        }
+    }
+
+    fn send_progress(&mut self, stream: u32, revision: i64) {
+        let state = &self.streams[stream as usize];
+        let last_start = state.future.last().map_or(0, |(start, _)| *start);
+        if !state.watchers.is_empty() && last_start <= revision {
             let head = Head {
                 watch_id: NO_WATCHER,
                 ..Head::default()
             };
-            self.put_message(stream, self.published, head);
+            self.put_message(stream, revision, head);
         }
     }
 

@@ -61,8 +61,11 @@ impl<H: History> Core<H> {
                 return Some(revision_of(first));
             }
             let (message, later) = rest.split_at(count);
+            let last = message.last().map_or(self.published, revision_of);
+            let state = &mut self.streams[stream as usize];
+            state.newest_sent = state.newest_sent.max(last);
             let revision = match header_revision {
-                HeaderRevision::LastEvent => message.last().map_or(self.published, revision_of),
+                HeaderRevision::LastEvent => last,
                 HeaderRevision::Published => self.published,
             };
             self.put_events(slot, message, size, revision);
@@ -120,6 +123,7 @@ impl<H: History> Core<H> {
         self.header.revision = None;
         self.header.encode(&*self.headers, revision);
         let stream = &mut self.streams[stream as usize];
+        stream.newest_sent = stream.newest_sent.max(revision);
         let before = stream.send_buffer.len();
         Head {
             header: &self.header.bytes,

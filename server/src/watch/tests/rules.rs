@@ -219,6 +219,35 @@ fn no_progress_is_sent_without_watchers_or_while_one_is_behind() {
 }
 
 #[test]
+fn a_progress_request_is_answered_after_the_events_that_wait_for_the_disk() {
+    let member = member();
+    member.put(&[put(1, "a")]);
+    let stream = member.hub.open();
+    create(
+        &stream,
+        Create {
+            prev_kv: true,
+            ..all()
+        },
+    );
+    assert_eq!(drain(&stream).len(), 1);
+    member.model.set_cold(true);
+    for value in ["b", "c"] {
+        member.put(&[put(1, value)]);
+        now(stream.progress());
+        assert!(drain(&stream).is_empty());
+    }
+    // The first answer comes although the watcher is still behind.
+    for expected in [3, 4] {
+        assert!(member.model.finish_read());
+        let messages = drain(&stream);
+        assert_eq!((messages.len(), revisions(&messages)), (2, vec![expected]));
+        let progress = &messages[1];
+        assert_eq!((progress.watch_id, revision(progress)), (-1, expected));
+    }
+}
+
+#[test]
 fn a_tick_sends_progress_to_the_watchers_that_got_no_event_since_the_last_tick() {
     let member = member();
     let stream = member.hub.open();
