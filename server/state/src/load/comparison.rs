@@ -6,11 +6,12 @@
 //!   the same keys    │        the same rows          │   rows to copy
 //! ```
 //! If the snapshot is compacted beyond the store's revision, it lacks revisions that the store needs. The store's keys
-//! that the snapshot no longer mentions were deleted in those revisions.
+//! that the snapshot no longer mentions were deleted in those revisions, unless the source was restored there.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use keystead_mvcc::{KeyValueRef, Query, Read, ReadError, Revision, Row};
+use keystead_proto::internal::Role;
 
 use super::copies::Copies;
 use super::{LoadError, SourceRow};
@@ -42,6 +43,8 @@ pub struct Comparison {
     next: i64,
     /// The store's keys that the snapshot does not have. `None` until all rows up to the store's revision were seen.
     gone: Option<BTreeSet<Vec<u8>>>,
+    /// Whether a restore has bumped the source's revision beyond the store's. Its row is empty.
+    is_restored: bool,
 }
 
 impl Comparison {
@@ -60,6 +63,7 @@ impl Comparison {
             unread: VecDeque::new(),
             next: horizon + 1,
             gone: None,
+            is_restored: false,
         }
     }
 
@@ -73,6 +77,7 @@ impl Comparison {
         self.last = main;
         if kv.key.is_empty() {
             self.compare_bump(row, &kv)?;
+            self.is_restored |= main > self.revision && !row.tombstone && kv.mod_revision == 0;
         }
         match (main <= self.horizon, main <= self.revision) {
             (true, _) if kv.key.is_empty() => {}
@@ -111,6 +116,10 @@ impl Comparison {
         } else {
             return Err(LoadError::Contradicts(self.horizon));
         };
+        // The store may have the only copy of these keys. An interrupted first load ends before any earlier restore.
+        if self.is_restored && !gone.is_empty() && self.reader.role() != Role::Loading {
+            return Err(LoadError::Contradicts(self.revision));
+        }
         Ok(Copies::new(&self.reader, tables, self.compacted, gone))
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use keystead_mvcc::Read;
-use keystead_proto::internal::{Copy as CopyRecord, Record, Role};
+use keystead_proto::internal::{CopiedRow, Copy as CopyRecord, Record, Role};
 use keystead_state::SnapshotTables;
 use keystead_state::load::{Comparison, LoadError, SourceRow};
 use proptest::collection::vec;
@@ -147,6 +147,30 @@ fn after_a_forced_promotion_the_old_primary_follows_only_if_no_write_was_lost() 
             "{refused:?}"
         );
     }
+}
+
+#[test]
+fn keys_that_a_restore_with_a_bump_has_lost_do_not_count_as_deleted() {
+    let bump = CopyRecord {
+        rows: vec![CopiedRow {
+            main: 1002,
+            ..CopiedRow::default()
+        }],
+        compacted: 1002,
+        ..CopyRecord::default()
+    };
+    let mut restored = Machine::new();
+    feed(&mut restored, &[put("a", "v")]);
+    feed(&mut restored, &[copy(&bump)]);
+    let mut standby = Machine::new();
+    feed(&mut standby, &[put("a", "v")]);
+    difference(&standby, &mut restored).expect("no key was lost");
+    feed(&mut standby, &[put("lost", "v")]);
+    let refused = difference(&standby, &mut restored);
+    assert!(
+        matches!(refused, Err(LoadError::Contradicts(3))),
+        "{refused:?}"
+    );
 }
 
 /// What happens between two looks of the standby at its source.
