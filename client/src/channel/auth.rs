@@ -1,8 +1,11 @@
 //! The authentication token of a client with user and password. All calls share it, and it is replaced when a server
 //! rejects it. This file makes no calls: `mod.rs` requests the token.
 
+use std::sync::{Arc, Weak};
+
 use http::HeaderValue;
 
+use super::connection::Connection;
 use crate::locks::Mutex;
 use crate::options::Credentials;
 
@@ -10,6 +13,8 @@ use crate::options::Credentials;
 pub(super) struct Auth {
     pub(super) credentials: Credentials,
     token: Mutex<Option<Token>>,
+    /// The connection of the last login.
+    issuer: Mutex<Weak<Connection>>,
     /// Held while a call requests a token; other calls wait for its result.
     pub(super) renewal: tokio::sync::Mutex<()>,
 }
@@ -28,6 +33,7 @@ impl Auth {
         Auth {
             credentials,
             token: Mutex::new(None),
+            issuer: Mutex::new(Weak::new()),
             renewal: tokio::sync::Mutex::new(()),
         }
     }
@@ -44,6 +50,20 @@ impl Auth {
         let token = Token { header, number };
         *self.token.lock() = Some(token.clone());
         token
+    }
+
+    /// Notes the connection that has answered a login.
+    pub(super) fn logged_in(&self, connection: &Arc<Connection>) {
+        *self.issuer.lock() = Arc::downgrade(connection);
+    }
+
+    /// A call on `connection` got no answer. Drops a token that came from another connection: a restored etcd does not
+    /// reject it, but waits until its log reaches the index in the token.
+    pub(super) fn timed_out(&self, connection: &Arc<Connection>) {
+        let is_issuer = self.issuer.lock().ptr_eq(&Arc::downgrade(connection));
+        if !is_issuer {
+            *self.token.lock() = None;
+        }
     }
 
     /// A server rejected `token`. Drops it, unless another call has already replaced it.

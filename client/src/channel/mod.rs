@@ -450,6 +450,9 @@ impl Channel {
             }
             Err(failure) => return Err(failure),
         };
+        if let Some(connection) = &last.connection {
+            auth.logged_in(connection);
+        }
         let answer: AuthenticateResponse = frame::decode(answer)?;
         // The header is not marked as sensitive, so that HPACK sends its value only once per connection.
         HeaderValue::from_str(&answer.token).map(Some).map_err(|_| {
@@ -539,6 +542,9 @@ impl Channel {
                 .failure
                 .take()
                 .unwrap_or_else(|| self.timeout_failure());
+        }
+        if let (Some(auth), Some(connection)) = (&self.auth, &last.connection) {
+            auth.timed_out(connection);
         }
         if let Some(connection) = &last.connection
             && connection.reads() == last.reads_before

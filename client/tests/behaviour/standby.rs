@@ -1,12 +1,13 @@
 //! A client whose endpoints name two clusters finds the one that accepts writes.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Kind, Outcome};
-use keystead_proto::etcdserverpb::{self, MemberListResponse, PutResponse};
+use keystead_client::{Client, ConnectOptions, Credentials, Kind, Outcome};
+use keystead_proto::etcdserverpb::{self, AuthenticateResponse, MemberListResponse, PutResponse};
 
-use crate::member::{Member, Reply, say};
+use crate::member::{Call, Member, Reply, eventually, say};
 
 const BY_ROLE: Reply = Reply::Fail(9, "etcdserver: rpc not supported for learner");
 const BY_ALARM: Reply = Reply::Fail(15, "etcdserver: corrupt cluster");
@@ -77,4 +78,31 @@ async fn the_member_list_of_a_demoted_cluster_does_not_hide_the_other_cluster() 
     assert_eq!(client.sync_endpoints().await.expect("a list").len(), 1);
     client.put("k", "v").await.expect("the configured endpoint");
     assert!(!demoted.calls("Put").is_empty());
+}
+
+#[tokio::test]
+async fn a_token_is_replaced_when_another_cluster_leaves_its_call_unanswered() {
+    let logins = Arc::new(AtomicUsize::new(0));
+    let script = || {
+        let (logins, is_issuer) = (logins.clone(), AtomicBool::new(false));
+        move |call: &Call| match call.method.as_str() {
+            "Authenticate" => {
+                logins.fetch_add(1, Ordering::Relaxed);
+                is_issuer.store(true, Ordering::Relaxed);
+                say(&AuthenticateResponse {
+                    header: None,
+                    token: "letters.99".into(),
+                })
+            }
+            _ if logins.load(Ordering::Relaxed) > 1 => say(&PutResponse::default()),
+            _ if is_issuer.load(Ordering::Relaxed) => BY_ROLE,
+            _ => Reply::Silence,
+        }
+    };
+    let members = [Member::start(script()).await, Member::start(script()).await];
+    let mut options = ConnectOptions::new(members.each_ref().map(Member::url));
+    options.credentials = Some(Credentials::new("root", "pw"));
+    options.call.deadline = Duration::from_secs(1);
+    let client = Client::lazy(options).expect("the URLs are valid");
+    eventually("a write", async || client.put("k", "v").await.ok()).await;
 }
