@@ -47,11 +47,15 @@ async fn ask_source(member: &Member) -> Option<Problem> {
 /// The old source of a promoted cluster may be gone, but it must not serve clients.
 async fn ask_old_source(member: &Member) -> Option<Problem> {
     member.progress.lock().forget(Instant::now());
+    let status = member.source.status().await.ok();
+    let status = status.filter(|it| member.check_cluster(it.cluster_id).is_ok());
     if !member.standby.place().promoted {
-        return Some(Problem::OwnData);
+        // A primary may name its own standby, in order to follow it after a promotion.
+        let names_standby =
+            status.is_some_and(|it| matches!(it.role, Role::Standby | Role::Loading));
+        return (!names_standby).then_some(Problem::OwnData);
     }
-    let status = member.source.status().await.ok()?;
-    member.check_cluster(status.cluster_id).ok()?;
+    let status = status?;
     match status.role {
         Role::Demoted if status.is_etcd => Some(Problem::EtcdRuns),
         // A name or a proxy may have moved to this cluster.

@@ -31,7 +31,8 @@ pub(crate) enum Problem {
     )]
     Restored,
     #[error(
-        "this cluster has data of its own, so it ignores --standby-of; start a standby with empty data directories"
+        "this cluster has data of its own, so it ignores --standby-of until it is demoted; a new standby needs empty data \
+         directories"
     )]
     OwnData,
     #[error(

@@ -48,6 +48,21 @@ async fn a_cluster_with_data_of_its_own_does_not_become_a_standby() {
 }
 
 #[tokio::test]
+async fn a_primary_may_name_its_own_standby() {
+    let mut first = Site::keystead(1).await;
+    let revision = put(&first.client(), "k", "v").await;
+    let mut second = first.standby(1).await;
+    second.reached(revision).await;
+    second.kill();
+    first.follow(&second.endpoints());
+    first.reports("has data of its own").await;
+    second.launch();
+    first
+        .status_when(0, "no problem", |status| status["problem"].is_null())
+        .await;
+}
+
+#[tokio::test]
 async fn a_standby_keeps_the_writes_that_its_restored_source_has_lost() {
     for kind in [Kind::Keystead, Kind::Etcd] {
         let Some(mut source) = Site::primary(kind, 1, &[]).await else {
