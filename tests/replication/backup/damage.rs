@@ -118,6 +118,12 @@ async fn an_earlier_snapshot_stands_in_for_a_damaged_one() {
     let parts = place.files("_parts1.1").into_iter();
     let later = parts.filter(|it| is_after_put(it) && it.extension().is_some_and(|it| it == "1"));
     later.for_each(|file| FLIP(&place, &file));
+    // The retention must not give up the intact snapshot for a damaged one.
+    let recorder = place.recording(&source, &["--retention=1ms"]).await;
+    recorder
+        .reports("errors_total{side=\"storage\"}", |it| it > 0.0)
+        .await;
+    recorder.stop().await;
     let restored = place
         .restore_file(&[])
         .expect("the first snapshot is intact");

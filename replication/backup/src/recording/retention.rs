@@ -1,4 +1,4 @@
-//! Removes what no restore within the retention needs. It decides from a listing alone, and treats the chains of all
+//! Removes what no restore within the retention needs. It decides from the storage alone, and treats the chains of all
 //! recorders alike, so any number of recorders may do it at once.
 
 use std::convert::Infallible;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::Backup;
-use crate::error::Error;
+use crate::error::{Error, Problem};
 use crate::layout::{self, Chain, Role, StoredSnapshot, folders};
 use crate::storage::Storage;
 use crate::time::Time;
@@ -21,14 +21,15 @@ const UPLOAD_GRACE: Duration = Duration::from_secs(24 * 3600);
 pub(super) async fn apply(backup: &Backup, cluster: u64) -> Infallible {
     let retention = backup.options.retention;
     loop {
-        if let Err(error) = remove_old(&backup.storage, cluster, retention).await {
+        if let Err(error) = remove_old(backup, cluster).await {
             backup.failed("apply the retention", &error).await;
         }
         sleep((retention / 4).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
     }
 }
 
-async fn remove_old(storage: &Storage, cluster: u64, retention: Duration) -> Result<(), Error> {
+async fn remove_old(backup: &Backup, cluster: u64) -> Result<(), Error> {
+    let (storage, retention) = (&backup.storage, backup.options.retention);
     let now = Time::now();
     let (cutoff, abandoned) = (now.before(retention), now.before(UPLOAD_GRACE));
     let mut chains = Vec::new();
@@ -37,7 +38,8 @@ async fn remove_old(storage: &Storage, cluster: u64, retention: Duration) -> Res
     }
     // A chain that has ended is the last known state until a later one reaches back to the cutoff. So a backup that was
     // stopped for long, and starts again on an empty cluster, keeps the old data for a whole retention.
-    let covering = chains.iter().filter(|chain| base(chain, cutoff).is_some());
+    let covers = |chain: &&Chain| chain.kept_snapshots().iter().any(|it| restores(it, cutoff));
+    let covering = chains.iter().filter(covers);
     let covered = covering.map(Chain::last_time).max().unwrap_or_default();
     for chain in &chains {
         let ended = chain.last_time();
@@ -47,26 +49,55 @@ async fn remove_old(storage: &Storage, cluster: u64, retention: Duration) -> Res
         };
         match is_old {
             true => remove_chain(storage, chain).await?,
-            false => trim(storage, chain, cutoff, abandoned).await?,
+            false => trim(backup, chain, cutoff, abandoned).await?,
         }
     }
     Ok(())
 }
 
-/// The snapshot from which the state at `cutoff` is restored.
-fn base(chain: &Chain, cutoff: Time) -> Option<&StoredSnapshot> {
-    let mut snapshots = chain.kept_snapshots().iter();
-    snapshots.rfind(|it| it.name.received <= cutoff && it.is_complete())
+fn restores(snapshot: &StoredSnapshot, time: Time) -> bool {
+    snapshot.name.received <= time && snapshot.is_complete()
 }
 
-async fn trim(
-    storage: &Storage,
-    chain: &Chain,
+/// The snapshot from which the state at `cutoff` is restored. It is read before earlier ones are given up for it.
+async fn base<'a>(
+    backup: &Backup,
+    chain: &'a Chain,
     cutoff: Time,
-    abandoned: Time,
-) -> Result<(), Error> {
+) -> Result<Option<&'a StoredSnapshot>, Error> {
+    for (index, snapshot) in chain.kept_snapshots().iter().enumerate().rev() {
+        if restores(snapshot, cutoff) && (index == 0 || is_intact(backup, chain, snapshot).await?) {
+            return Ok(Some(snapshot));
+        }
+    }
+    Ok(None)
+}
+
+async fn is_intact(
+    backup: &Backup,
+    chain: &Chain,
+    snapshot: &StoredSnapshot,
+) -> Result<bool, Error> {
+    for number in 1..=snapshot.name.parts {
+        let name = chain.folder.snapshot(&snapshot.name, Role::Part(number));
+        match layout::read(&backup.storage, &name).await {
+            Ok(_) => {}
+            // Another recorder's retention is further.
+            Err(Error::Problem(Problem::Missing(_))) => return Ok(false),
+            Err(error @ Error::Problem(_)) => {
+                backup.report("remove what is before a snapshot", &error);
+                return Ok(false);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(true)
+}
+
+async fn trim(backup: &Backup, chain: &Chain, cutoff: Time, abandoned: Time) -> Result<(), Error> {
     let (mut snapshots, mut pieces) = (&chain.snapshots[..0], &chain.pieces[..0]);
-    let base = base(chain, cutoff);
+    let storage = &backup.storage;
+    let base = base(backup, chain, cutoff).await?;
     if let Some(base) = base {
         let before = chain.snapshots.iter().take_while(|it| it.name != base.name);
         snapshots = &chain.snapshots[..before.count()];
