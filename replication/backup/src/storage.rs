@@ -166,6 +166,8 @@ pub(crate) fn is_refusal(error: &object_store::Error) -> bool {
 fn directory(url: &str) -> Result<Option<PathBuf>, Error> {
     let invalid = || Error::Url(format!("{url:?}"));
     let dir = match url.split_once("://") {
+        // A URL that has lost a slash would put the backup on the local disk unnoticed.
+        None if url.starts_with("s3:") || url.starts_with("file:") => return Err(invalid()),
         None => url.to_owned(),
         Some(("s3", _)) => return Ok(None),
         Some(("file", rest)) => {

@@ -81,6 +81,7 @@ fn a_place_without_a_backup_is_refused() {
             "is no place for a backup",
         ),
         ("file://relative".to_owned(), "is no place for a backup"),
+        ("s3:/bucket".to_owned(), "is no place for a backup"),
         ("s3:///prefix".to_owned(), "is no place for a backup"),
         (
             "s3://bucket/prefix".to_owned(),
