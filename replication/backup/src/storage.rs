@@ -15,6 +15,7 @@ use object_store::path::Path as ObjectPath;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
 use percent_encoding::percent_decode_str;
+use tokio::task::spawn_blocking;
 
 use crate::error::{Error, Problem};
 
@@ -91,8 +92,10 @@ impl Storage {
         if let Some(dir) = &self.directory {
             // A directory that has vanished may be an unmounted disk, so it is not created again.
             let top = dir.join(name.split('/').next().unwrap_or_default());
-            let private = dir.metadata().and_then(|_| create_private(&top));
-            private.map_err(|error| Error::Directory(dir.clone(), error))?;
+            in_directory(dir, move |dir| {
+                dir.metadata().and_then(|_| create_private(&top))
+            })
+            .await?;
         }
         self.objects.put(&name.into(), bytes.into()).await?;
         Ok(())
@@ -109,6 +112,10 @@ impl Storage {
 
     /// The names of the folders in `folder`.
     pub(crate) async fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
+        if let Some(dir) = &self.directory {
+            let folder = dir.join(folder);
+            return in_directory(dir, move |_| subfolders(&folder)).await;
+        }
         let folder = ObjectPath::from(folder);
         let found = self.objects.list_with_delimiter(Some(&folder)).await?;
         let names = found
@@ -179,6 +186,36 @@ fn directory(url: &str) -> Result<Option<PathBuf>, Error> {
         Some(_) => return Err(invalid()),
     };
     path::absolute(dir).map(Some).map_err(|_| invalid())
+}
+
+/// Works on a backup's directory in another thread, so that a disk that hangs does not stop the metrics.
+async fn in_directory<T: Send + 'static>(
+    dir: &Path,
+    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    let owned = dir.to_owned();
+    let done = spawn_blocking(move || work(&owned)).await;
+    let done = done.map_err(io::Error::other).and_then(|done| done);
+    done.map_err(|error| Error::Directory(dir.to_owned(), error))
+}
+
+/// The names of the folders in `dir`, if it exists. The object store's listing fails on other people's files, if they have
+/// unusual names or are links that form a loop.
+fn subfolders(dir: &Path) -> io::Result<Vec<String>> {
+    let entries = match dir.read_dir() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        if entry.file_type().is_ok_and(|it| it.is_file()) {
+            continue;
+        }
+        names.extend(entry.file_name().into_string().ok());
+    }
+    names.sort();
+    Ok(names)
 }
 
 /// Creates a directory and its missing parents, durably and with mode 0700. An existing one keeps its mode.

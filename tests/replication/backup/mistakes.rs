@@ -24,6 +24,7 @@ async fn the_backup_of_another_cluster_is_left_alone() {
         .restore_file(&["--data-dir=x"])
         .expect_err("two outputs");
     assert_says(&refused, "cannot be used with");
+    std::fs::write(format!("{}/Icon\r", place.url), "").expect("an unrelated file");
     place.url = format!("file://{}", place.url);
     assert_eq!(place.spans(), [(1, 1)]);
 }
