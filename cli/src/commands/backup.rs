@@ -187,6 +187,12 @@ async fn replay(place: &Place, request: backup::Request) -> Result<backup::Resto
     warn(&restored.problems);
     let (revision, time, chain) = (restored.revision, restored.time, restored.chain);
     anstream::eprintln!("Replayed chain {chain} up to revision {revision}, the state at {time}");
+    if let Some(span) = restored.higher {
+        let (other, end) = (span.chain, span.last);
+        anstream::eprintln!(
+            "Warning: chain {other} goes further, to {end}. If the cluster has lost its data since, restore with --chain {other}"
+        );
+    }
     if let Target::Time(wanted) = target
         && wanted.since(time) > TIME_TOLERANCE
     {

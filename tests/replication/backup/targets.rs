@@ -103,6 +103,13 @@ async fn a_source_that_is_restored_twice_gets_two_chains() {
         second.recording(&source, &[]).await.stop().await;
     }
     assert_eq!(second.spans(), [(2, 2), (3, 3)]);
+
+    source.kill();
+    source.wipe();
+    source.restart().await;
+    second.recording(&source, &[]).await.stop().await;
+    let empty = second.restore_file(&[]).expect("restored");
+    assert_says(&empty, "goes further, to revision 3");
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use super::player::{Ended, Limit, Player, Reading};
 use super::target::{Choice, Target};
 use crate::error::{Error, Problem};
 use crate::layout::ChainId;
-use crate::listing::chains;
+use crate::listing::{Listing, Span, chains};
 use crate::storage::Storage;
 use crate::time::Time;
 
@@ -43,6 +43,8 @@ pub struct Restored {
     pub chain: ChainId,
     /// Whether the chain has no later revision, so that a running recorder may still add to this one.
     pub is_last: bool,
+    /// If the newest state was wanted, the last span with a higher revision. The source may have lost its data since.
+    pub higher: Option<Span>,
     /// What is missing or damaged in the chain, as far as the restore has seen. None of it was needed for the keys.
     pub problems: Vec<Problem>,
 }
@@ -76,12 +78,16 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let saved = save(player.replay, path).map_err(unwritable)?;
     let mut problems = choice.chain.problems();
     problems.append(&mut reading.problems);
+    let spans = Listing::of(&chains).spans.into_iter();
+    let higher = spans.filter(|it| target == Target::Newest && it.last.revision > saved.revision);
+    let higher = higher.max_by_key(|it| it.last.time);
     Ok(Restored {
         revision: saved.revision,
         keys: saved.keys,
         time,
         chain: choice.span.chain,
         is_last: saved.revision >= choice.span.last.revision,
+        higher,
         problems,
     })
 }
