@@ -74,7 +74,7 @@ impl Flusher {
                 .max(self.checkpoints.in_use);
         if is_awaited && matches!(written, Err(FlushError::Full)) {
             self.discard_checkpoints()?;
-            self.checkpoints.no_space_at = Some(target);
+            self.checkpoints.waived = Some(target);
         }
         written
     }
@@ -181,13 +181,13 @@ impl Flusher {
     /// Whether compaction may remove rows up to `revision`. In a large store a checkpoint must cover them first, so
     /// that a later start is fast. On a full disk compaction continues without one, because it frees the space.
     pub(crate) fn checkpoint_covers(&mut self, revision: i64) -> Result<bool, FlushError> {
-        let known = &self.checkpoints;
-        if known.in_use >= revision || known.no_space_at == Some(revision) {
+        if self.checkpoints.admit(revision) {
             return Ok(true);
         }
         if self.env().snapshot()?.rows()? < self.shared.options.checkpoint_min_rows {
             return Ok(true);
         }
+        self.checkpoints.awaited.get_or_insert(revision);
         let waits = |waiting: &WrittenCheckpoint| waiting.revision >= revision;
         if !self.checkpoints.waiting.as_ref().is_some_and(waits) {
             match self.checkpoint_step() {
@@ -195,8 +195,7 @@ impl Flusher {
                 Err(error) => return Err(error),
             }
         }
-        let known = &self.checkpoints;
-        Ok(known.in_use >= revision || known.no_space_at == Some(revision))
+        Ok(self.checkpoints.admit(revision))
     }
 }
 

@@ -13,9 +13,11 @@ pub(crate) struct Checkpoints {
     pub waiting: Option<WrittenCheckpoint>,
     /// About how many rows are newer than the last checkpoint that was begun.
     pub rows_since: u64,
-    /// The compaction revision for which no checkpoint could be written, because the disk was full. That compaction
-    /// continues without one.
-    pub no_space_at: Option<i64>,
+    /// The compaction revision at the time when compaction began to wait for a checkpoint.
+    pub awaited: Option<i64>,
+    /// The compaction revision that continues without a checkpoint, because the disk was full or the checkpoint came
+    /// too late.
+    pub waived: Option<i64>,
 }
 
 impl Checkpoints {
@@ -26,6 +28,18 @@ impl Checkpoints {
             rows_since,
             ..Self::default()
         }
+    }
+
+    /// Whether compaction may remove rows up to `revision` without waiting for another checkpoint. It waits for one at
+    /// most, because newer compactions may arrive faster than checkpoints are written.
+    pub(crate) fn admit(&mut self, revision: i64) -> bool {
+        let in_use = self.in_use;
+        if self.awaited.take_if(|awaited| *awaited <= in_use).is_some() {
+            self.waived = Some(revision);
+            // The index will forget versions that an older checkpoint still has to write.
+            self.writing.take_if(|writing| writing.revision < revision);
+        }
+        in_use >= revision || self.waived == Some(revision)
     }
 
     /// Counts the rows of a flush.

@@ -134,3 +134,17 @@ fn an_export_of_a_larger_store_may_hold_back_more_revisions() {
     assert!(!harness.flusher.compact_step().expect("a step").blocked);
     assert!(export.rows(1).is_err());
 }
+
+#[test]
+fn compactions_that_come_faster_than_checkpoints_still_remove_rows() {
+    let mut harness = with_long_keys();
+    let mut removed = 0;
+    for round in 0..30 {
+        harness.put(&key(round % KEYS), "newer");
+        harness.compact_entry(harness.model.revision());
+        harness.flush(0);
+        removed += harness.flusher.compact_step().expect("a step").deleted;
+    }
+    assert!(removed > 0);
+    harness.crash().check();
+}
