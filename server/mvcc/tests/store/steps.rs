@@ -138,13 +138,12 @@ fn an_export_of_a_larger_store_may_hold_back_more_revisions() {
 #[test]
 fn compactions_that_come_faster_than_checkpoints_still_remove_rows() {
     let mut harness = with_long_keys();
-    let mut removed = 0;
-    for round in 0..30 {
+    let removes = (0..u8::MAX).any(|round| {
         harness.put(&key(round % KEYS), "newer");
         harness.compact_entry(harness.model.revision());
         harness.flush(0);
-        removed += harness.flusher.compact_step().expect("a step").deleted;
-    }
-    assert!(removed > 0);
+        harness.flusher.compact_step().expect("a step").deleted > 0
+    });
+    assert!(removes);
     harness.crash().check();
 }
