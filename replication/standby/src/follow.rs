@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use keystead_feed::{self as feed, Feed, FeedError, Why};
+use keystead_server::snapshot::UnlinkedFile;
 use keystead_server::standby::StandbyError;
 use tokio::time::{sleep, sleep_until};
 use tracing::info;
@@ -153,6 +154,8 @@ struct Scratch(PathBuf);
 impl Drop for Scratch {
     fn drop(&mut self) {
         // The file may not exist. If it stays, the next snapshot or the next start removes it.
+        let file = fs::File::options().write(true).open(&self.0);
         fs::remove_file(&self.0).ok();
+        drop(file.map(UnlinkedFile::new));
     }
 }

@@ -25,6 +25,7 @@ mod restore;
 mod save;
 mod source;
 mod status;
+mod unlinked_file;
 
 pub(crate) use adopt::adopt;
 pub use cut::{FileCut, cut};
@@ -35,3 +36,4 @@ pub use restore::{Restore, RestoreError, Restored, check_member, restore};
 pub(crate) use save::{Snapshot, build};
 pub use source::{FileError, FileProblem};
 pub use status::{FileStatus, status};
+pub use unlinked_file::UnlinkedFile;

@@ -1,7 +1,6 @@
 //! Builds the file of the RPC Maintenance.Snapshot from a consistent view of the store. The service calls it on a thread of
 //! its own.
 
-use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
@@ -14,6 +13,7 @@ use tokio::sync::mpsc;
 
 use super::buckets::{self, Facts};
 use super::paced_file::PacedFile;
+use super::unlinked_file::UnlinkedFile;
 
 /// How many bytes to read at a time from the store and from the finished file.
 const READ_BYTES: usize = 1 << 20;
@@ -26,7 +26,7 @@ const MESSAGE_BYTES: usize = 32 << 10;
 /// A finished snapshot file. It is deleted when dropped.
 pub(crate) struct Snapshot {
     /// The file, positioned at its start.
-    pub(crate) file: File,
+    pub(crate) file: UnlinkedFile,
     /// The length in bytes, a multiple of 4096.
     pub(crate) bytes: u64,
 }
@@ -47,14 +47,14 @@ pub(crate) fn build(store: &Store, term: u64, version: &str, dir: &Path) -> io::
         tables: SnapshotTables::read(export.tables()).map_err(io::Error::other)?,
         version: version.to_owned(),
     };
-    let mut file = tempfile::tempfile_in(dir)?;
+    let file = UnlinkedFile::new(tempfile::tempfile_in(dir)?);
     let paced = PacedFile::new(&file, store.sizes().in_use_bytes);
     let bytes = buckets::write(
         BufWriter::with_capacity(WRITE_BYTES, paced),
         &facts,
         rows(&mut export),
     )?;
-    file.seek(SeekFrom::Start(0))?;
+    (&*file).seek(SeekFrom::Start(0))?;
     Ok(Snapshot { file, bytes })
 }
 
@@ -93,7 +93,7 @@ impl Snapshot {
         let mut chunk = vec![0; READ_BYTES];
         while self.bytes > 0 {
             let chunk = &mut chunk[..self.bytes.min(READ_BYTES as u64) as usize];
-            self.file.read_exact(chunk)?;
+            (&*self.file).read_exact(chunk)?;
             digest.update(&*chunk);
             out.write_all(chunk)?;
             self.bytes -= chunk.len() as u64;
@@ -107,7 +107,7 @@ impl Snapshot {
     /// # Errors
     /// An error of reading the file.
     pub(crate) fn send(
-        mut self,
+        self,
         version: &str,
         messages: &mpsc::Sender<SnapshotResponse>,
     ) -> io::Result<()> {
@@ -123,7 +123,7 @@ impl Snapshot {
         while remaining_bytes > 0 {
             if read.is_empty() {
                 let mut chunk = vec![0; remaining_bytes.min(READ_BYTES as u64) as usize];
-                self.file.read_exact(&mut chunk)?;
+                (&*self.file).read_exact(&mut chunk)?;
                 digest.update(&chunk);
                 read = chunk.into();
             }
