@@ -418,7 +418,7 @@ impl Claim {
 
     /// Any interruption may hide a restore. With a raised revision it looks like a compaction, and a watch does not
     /// notice it at all once the cluster has passed its old revision.
-    fn suspect_restore(&mut self) {
+    pub(super) fn suspect_restore(&mut self) {
         self.stale = true;
         self.reason.doubt();
     }

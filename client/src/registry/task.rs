@@ -145,7 +145,13 @@ impl RegistrationTask {
         loop {
             match self.step(claim).await {
                 Ok(()) => (self.failures, self.warned) = (0, false),
-                Err(error) => self.back_off(error).await?,
+                Err(error) => {
+                    // The watch does not report an interruption that ends while this task is not reading it.
+                    if is_transient(&error) {
+                        claim.suspect_restore();
+                    }
+                    self.back_off(error).await?;
+                }
             }
         }
     }
