@@ -32,7 +32,7 @@ use session::{Polling, Session};
 const GATHER: Duration = Duration::from_millis(50);
 /// The most bytes of rows in a batch. A larger revision gets a batch of its own.
 const BATCH_BYTES: usize = 1 << 20;
-/// The time between two listings of the leases, for each lease. A listing costs etcd a few microseconds for each.
+/// Each lease adds this much to the pause between two listings, because it costs etcd a few microseconds in each one.
 const LISTING_PAUSE_PER_LEASE: Duration = Duration::from_micros(200);
 /// How many known TTLs a poll reads again.
 const RECHECKS: usize = 8;
