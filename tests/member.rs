@@ -1,6 +1,7 @@
 //! Tests of whole members. Each test starts its own servers. They need the binary: run `cargo build -p keystead` first.
 //!
 //! - `backup`: snapshot files that are restored, and data that move from etcd and back.
+//! - `bootstrap`: members that find each other through DNS or another cluster.
 //! - `bounds`: memory and disk use stay bounded with badly behaved clients.
 //! - `chaos`: clusters under random faults; the histories of their clients are checked.
 //! - `client`: the Rust client, on Keystead and on etcd.
@@ -10,7 +11,6 @@
 //! - `conformance`: the same requests to etcd and Keystead, with equal answers.
 //! - `corruption`: members whose data differ from those of the others.
 //! - `crash`: members that are killed under load.
-//! - `discovery`: members that find each other through DNS or another cluster.
 //! - `mishaps`: single faults at critical moments.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
@@ -21,6 +21,7 @@
 //! - `upgrade`: members of older and newer releases.
 
 mod backup;
+mod bootstrap;
 mod bounds;
 mod chaos;
 mod client;
@@ -30,7 +31,6 @@ mod command_line;
 mod conformance;
 mod corruption;
 mod crash;
-mod discovery;
 mod mishaps;
 mod nameserver;
 mod power;

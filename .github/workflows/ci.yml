@@ -36,7 +36,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with: { python-version: "3.13" }
-      - run: cargo test --locked --lib --package=keystead-{client,dns,platform,probes}
+      - run: cargo test --locked --lib --package=keystead-{client,lookup,platform,probes}
       - run: packaging/release --profile quick --assemble macos-aarch64
       - run: tests/platforms/scenario target/packages macos-aarch64
       - run: python3 tests/platforms/lock_example.py target/packages macos-aarch64
@@ -49,7 +49,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with: { python-version: "3.13" }
-      - run: cargo test --locked --lib --package=keystead-{client,dns,probes}
+      - run: cargo test --locked --lib --package=keystead-{client,lookup,probes}
       - run: cargo build --locked --package=keystead-{c,kotlin,python}
 
   build:

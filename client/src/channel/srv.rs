@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use keystead_dns::Dns;
+use keystead_lookup::Dns;
 use tokio::time::timeout;
 
 use super::Failure;

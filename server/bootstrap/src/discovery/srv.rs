@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::DiscoveryError;
 use crate::config::{Config, SrvRecords};
-use keystead_dns::Dns;
+use keystead_lookup::Dns;
 
 /// etcd's service names for peer URLs, with their schemes.
 const SERVICES: [(&str, &str); 2] = [("etcd-server-ssl", "https"), ("etcd-server", "http")];

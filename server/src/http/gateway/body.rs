@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use http_body::Body as _;
-use keystead_gateway::read;
+use keystead_json::read;
 use prost_reflect::MessageDescriptor;
 use tokio::time::timeout;
 

@@ -1,6 +1,6 @@
 //! The JSON gateway: gRPC calls for clients that speak only HTTP and JSON. A request becomes a call
 //! to the member's own gRPC services, which check it like any other call. The gateway knows no
-//! service: the table of routes has the paths, and `keystead_gateway` has the wire form.
+//! service: the table of routes has the paths, and `keystead_json` has the wire form.
 
 mod body;
 mod headers;
@@ -11,8 +11,8 @@ mod websocket;
 use futures::FutureExt as _;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, Method, Response};
-pub(super) use keystead_gateway::handshake::is_handshake;
-use keystead_gateway::{describe, status};
+pub(super) use keystead_json::handshake::is_handshake;
+use keystead_json::{describe, status};
 
 use super::{Answer, FindRpc, JSON};
 use crate::error::{Code, GrpcStatus};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::unfold;
 use http::Response;
-use keystead_gateway::status::{last_line, refuse_stream};
+use keystead_json::status::{last_line, refuse_stream};
 use prost_reflect::MessageDescriptor;
 use tokio::time::{Sleep, sleep};
 

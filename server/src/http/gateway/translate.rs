@@ -3,8 +3,8 @@
 //! calls.
 
 use bytes::Bytes;
-use keystead_gateway::read::{self, Unreadable};
-use keystead_gateway::write;
+use keystead_json::read::{self, Unreadable};
+use keystead_json::write;
 use keystead_state::{Refusal, nesting};
 use prost_reflect::MessageDescriptor;
 use tokio::task::spawn_blocking;

@@ -4,7 +4,7 @@
 use futures::future::LocalBoxFuture;
 use http::header::{AUTHORIZATION, SEC_WEBSOCKET_VERSION};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
-use keystead_gateway::handshake::{self, VERSION};
+use keystead_json::handshake::{self, VERSION};
 
 use crate::http::{Answer, text};
 use crate::net::{HttpRequest, ResponseBody, WebSocketCall, rejection};

@@ -241,7 +241,8 @@ async fn a_slow_name_server_stays_the_first_for_later_lookups() {
     let records = names.map(|name| (name, vec![Ipv4Addr::LOCALHOST]));
     let private = Dns::that_answers_after(Duration::from_millis(50), records.into());
     let public = Dns::start(BTreeMap::new());
-    let resolver = keystead_dns::Dns::new(&[private.address, public.address]).expect("a resolver");
+    let resolver =
+        keystead_lookup::Dns::new(&[private.address, public.address]).expect("a resolver");
     for name in names {
         resolver.srv(name).await.expect("the private name is found");
     }

@@ -1,0 +1,130 @@
+// Checks how the page reads and writes keys and values.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { fromPrintable, fromText, printable, toText } from "../web/formats/bytes.js";
+import { diff, legible } from "../web/formats/diff.js";
+import { fromHex, toHex } from "../web/formats/hex.js";
+import { parseJson, parseObject } from "../web/formats/json.js";
+import { Metrics } from "../web/formats/prometheus.js";
+import { duration, hexId, size } from "../web/formats/units.js";
+import { Value } from "../web/formats/value.js";
+
+/**
+ * A protobuf field with fewer than 128 bytes.
+ * @param {number} number
+ * @param {string[]} parts
+ */
+function field(number, ...parts) {
+  return String.fromCharCode(number * 8 + 2, parts.join("").length) + parts.join("");
+}
+
+test("a key is written as one line from which its bytes can be read again", () => {
+  for (const [key, text] of [
+    [fromText("grüße/東京"), "grüße/東京"],
+    ["a\n\0\xff", "a\\x0a\\x00\\xff"],
+    ["C:\\dir\\x41", "C:\\dir\\x5cx41"],
+    ["\\\xff", "\\\\xff"],
+    [fromText("\u202etxt"), "\\xe2\\x80\\xaetxt"],
+  ]) {
+    assert.equal(printable(key), text);
+    assert.equal(fromPrintable(text), key);
+  }
+});
+
+test("editing keeps every byte, as text and as hex", () => {
+  const marked = "\xef\xbb\xbftext";
+  assert.equal(fromText(toText(marked) ?? ""), marked);
+  const all = String.fromCharCode(...Array(256).keys());
+  assert.equal(fromHex(toHex(all)), all);
+  assert.deepEqual(["0", "0g"].map(fromHex), [undefined, undefined]);
+});
+
+test("JSON keeps its digits and the order of its fields", () => {
+  const value = new Value("k", '{"b":9007199254740993,"1":[1.0,{},[]],"s":"a\\"]"}');
+  assert.equal(value.bestFormat, "json");
+  assert.equal(value.as("json").replace(/\s/g, ""), value.as("text"));
+});
+
+test("a field counts as an id only if it has 64 bits", () => {
+  const record = parseObject('{"a":9223372036854775807,"b":9223372036854775808,"c":1.5}');
+  assert.deepEqual(
+    ["a", "b", "c"].map((name) => record?.int64(name)),
+    [2n ** 63n - 1n, undefined, undefined],
+  );
+});
+
+test("what cannot be formatted without loss is not taken for JSON", () => {
+  for (const text of ["", "{", "[1 2]", '{"a":1,"a":2}', "[".repeat(5000) + "]".repeat(5000)]) {
+    assert.equal(parseJson(text), undefined);
+  }
+});
+
+test("a document is not formatted if its indentation would be huge", () => {
+  const nested = (/** @type {string} */ inner) => new Value("k", "[".repeat(99) + inner + "]".repeat(99));
+  assert.equal(nested("0").bestFormat, "json");
+  for (const inner of [`${"0,".repeat(30_000)}0`, JSON.stringify({ a: "x\n".repeat(30_000) })]) {
+    assert.deepEqual(nested(inner).formats, ["text", "hex"]);
+  }
+});
+
+test("YAML quotes the strings that would mean something else", () => {
+  const value = new Value("k", JSON.stringify({ a: ["no", "12", "x: y", "a b"], b: [{ c: 1, d: [] }], e: "1\n2\n" }));
+  const lines = ["a:", '- "no"', '- "12"', '- "x: y"', "- a b", "b:", "- c: 1", "  d: []", "e: |", "  1", "  2"];
+  assert.equal(value.as("yaml"), lines.join("\n"));
+});
+
+test("the kind of a Kubernetes object is found in protobuf and in JSON", () => {
+  const body = field(
+    2,
+    field(1, field(1, "dns"), field(2), field(3, "system")),
+    field(2, field(1, "a"), field(2, "b")),
+  );
+  const stored = `k8s\0${field(1, field(1, "v1"), field(2, "ConfigMap"))}${body}`;
+  const value = new Value("k", stored);
+  assert.equal(value.kind, "ConfigMap (v1)");
+  assert.match(value.as("yaml"), /metadata:\n {2}name: dns\n {2}namespace: system\ndata:\n {2}a: b$/);
+  assert.equal(new Value("k", '{"apiVersion":"x.io/v1","kind":"Widget"}').kind, "Widget (x.io/v1)");
+  assert.equal(new Value("k", "k8s:enc:aescbc:v1:key:\xff").kind, "Encrypted object (aescbc)");
+  assert.equal(new Value("k", stored.slice(0, -1)).bestFormat, "hex");
+});
+
+test("a difference has the changed lines and three lines around them", () => {
+  const marks = { same: "", added: "+", removed: "-", skipped: "…" };
+  for (const [before, after, expected] of [
+    ["abcdefghijkl", "abcdeFghijkl", "… c d e -f +F g h i …"],
+    ["abc", "bcd", "-a b c +d"],
+    ["aa", "aaa", "a a +a"],
+    ["", "a", "+a"],
+  ]) {
+    const lines = diff([...before].join("\n"), [...after].join("\n"));
+    assert.equal(lines.map(({ change, text }) => marks[change] + text).join(" "), expected);
+  }
+});
+
+test("a difference shows the first character that differs", () => {
+  const long = "x".repeat(500);
+  for (const [before, after, expected] of [
+    [`${long}a`, `${long}b${long}`, /^…x{40}a\|…x{40}bx+…$/],
+    [`1\n${long}a`, `2\n${long}b`, /^1\|…x+a\|2\|…x+b$/],
+    ["a\r\nb", "a\nb ", /^a\\x0d\|b\|a\|b\\x20$/],
+  ]) {
+    const lines = legible(diff(`${before}`, `${after}`), 10, 100);
+    assert.match(lines.map(({ text }) => text).join("|"), new RegExp(expected));
+  }
+});
+
+test("a quantile counts only what was observed between two samples", () => {
+  const sample = (/** @type {number[]} */ ...counts) =>
+    new Metrics(["1", "2", "+Inf"].map((bound, index) => `t_bucket{le="${bound}"} ${counts[index]}`).join("\n"));
+  assert.equal(sample(100, 110, 110).quantileSince("t", 0.5, sample(100, 100, 100)), 1.5);
+  assert.equal(sample(0, 0, 1).quantileSince("t", 0.5, sample(0, 0, 0)), 2);
+  assert.equal(sample(1, 1, 1).quantileSince("t", 0.5, sample(1, 1, 1)), undefined);
+});
+
+test("sizes, durations and ids are short and exact enough", () => {
+  assert.deepEqual([0, 1023, 1536, 2 ** 31].map(size), ["0 B", "1023 B", "1.5 KiB", "2 GiB"]);
+  assert.deepEqual([-1, 59, 3600, 90061].map(duration), ["0 s", "59 s", "1 h", "1 d 1 h"]);
+  assert.equal(hexId(-2n), "fffffffffffffffe");
+});
