@@ -296,6 +296,7 @@ pub use lease::keep_alive::KeptAlive;
 pub use lease::list::Leases;
 pub use lease::time_to_live::TimeToLive;
 pub use lock::guard::Guard;
+pub use lock::handover::Handover;
 pub use lock::list::{LockClient, LockQueue};
 pub use lock::{Lock, LockGuard};
 pub use maintenance::alarms::{Alarm, AlarmKind, Alarms};

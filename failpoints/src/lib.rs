@@ -79,6 +79,12 @@ pub enum Failpoint {
     UnlockByKeyAlone,
     /// A client that waited for a lock takes it without checking that its own key still exists.
     SkipOwnKeyAfterWait,
+    /// A holder is not told that an operator takes its lock away.
+    IgnoreRelease,
+    /// A guard that is dropped, or an acquisition that is cancelled, keeps its key.
+    KeepAbandonedKey,
+    /// An acquisition with a time limit reports a lock as busy when the cluster does not answer.
+    OutageAsBusy,
     /// The client repeats a write that may have run.
     RetryUnknown,
     /// A `once` transaction marks its slot only if its compares succeed.
@@ -95,7 +101,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 38] = [
+    pub const ALL: [Failpoint; 41] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -128,6 +134,9 @@ impl Failpoint {
         Failpoint::MergeOwnerCompare,
         Failpoint::UnlockByKeyAlone,
         Failpoint::SkipOwnKeyAfterWait,
+        Failpoint::IgnoreRelease,
+        Failpoint::KeepAbandonedKey,
+        Failpoint::OutageAsBusy,
         Failpoint::RetryUnknown,
         Failpoint::SlotInOneBranch,
         Failpoint::RetryInNewSlot,
@@ -171,6 +180,9 @@ impl Failpoint {
             Failpoint::MergeOwnerCompare => "merge_owner_compare",
             Failpoint::UnlockByKeyAlone => "unlock_by_key_alone",
             Failpoint::SkipOwnKeyAfterWait => "skip_own_key_after_wait",
+            Failpoint::IgnoreRelease => "ignore_release",
+            Failpoint::KeepAbandonedKey => "keep_abandoned_key",
+            Failpoint::OutageAsBusy => "outage_as_busy",
             Failpoint::RetryUnknown => "retry_unknown",
             Failpoint::SlotInOneBranch => "slot_in_one_branch",
             Failpoint::RetryInNewSlot => "retry_in_new_slot",

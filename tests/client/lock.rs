@@ -90,13 +90,9 @@ async fn after_losing_the_lock_a_guard_can_neither_write_nor_unlock() {
         let stale = client.lock("locks/x").with_session(&session);
         let stale = stale.lock().await.expect("free");
         stale.put("data", "1").await.expect("the lock is held");
-        // The key is deleted while the lease of its session stays alive, so the holder does not notice.
+        // The session stays alive, and the holder does not watch its key yet.
         other.delete(stale.key().clone()).await.expect("deleted");
         let holder = other.lock("locks/x").lock().await.expect("free");
-        assert!(
-            stale.held(),
-            "the holder cannot know about the deletion yet"
-        );
         let write = || Op::Put(Put::new("data", "2"));
         let both = Txn::when([Compare::missing("data")])
             .then([write()])

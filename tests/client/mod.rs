@@ -12,6 +12,7 @@ mod faults;
 mod go;
 mod grpc_proxy;
 mod health_checks;
+mod holder;
 mod job;
 mod kill;
 mod kv;

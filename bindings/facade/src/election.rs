@@ -48,21 +48,19 @@ impl Election {
     /// Campaigns and waits until this candidate is elected. Cancelling the call withdraws the candidate.
     ///
     /// # Errors
-    /// `LockTimeout`: the candidate was not elected within `limit`. A limit of zero tries once. See [`client::Election::campaign`].
+    /// `LockTimeout`: another candidate still led after `limit`. A limit of zero tries once. See [`client::Election::campaign`].
     pub fn campaign(&self, value: Bytes, limit: Option<Duration>) -> Call<Guard> {
-        let (this, name) = (self.clone(), self.name.clone());
-        if limit == Some(Duration::ZERO) {
-            return Call::new(async move {
-                let won = this.get()?.try_campaign(value).await?;
-                let leadership = won.ok_or_else(|| not_free(&name, Duration::ZERO))?;
-                Ok(Guard::new(&this.client, Held::Leadership(leadership)))
-            });
-        }
+        let this = self.clone();
         Call::new(async move {
-            let leadership = this.get()?.campaign(value).await?;
+            let election = this.get()?;
+            let won = match limit {
+                None => Some(election.campaign(value).await?),
+                Some(Duration::ZERO) => election.try_campaign(value).await?,
+                Some(limit) => election.try_campaign_for(value, limit).await?,
+            };
+            let leadership = won.ok_or_else(|| not_free(&this.name, limit))?;
             Ok(Guard::new(&this.client, Held::Leadership(leadership)))
         })
-        .within(limit, move |limit| not_free(&name, limit))
     }
 
     /// Reads the current leader's key, with the value that it proclaimed last.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
+use keystead_client::{Loss, SessionState};
 
 use crate::call::Call;
 use crate::client::Client;
@@ -37,6 +38,29 @@ impl Client {
 }
 
 impl JobRun {
+    /// Whether this process still has the job to itself, judged by the local clock. Sends nothing.
+    pub fn state(&self) -> SessionState {
+        let forked = SessionState::Lost(Loss::Forked);
+        self.inner.get().map_or(forked, client::JobRun::state)
+    }
+
+    /// Waits until the run is lost or finished. See [`client::JobRun::lost`].
+    ///
+    /// # Errors
+    /// `DeadlineExceeded`: it still went on after `limit`.
+    pub fn lost(&self, limit: Option<Duration>) -> Call<Loss> {
+        let this = self.clone();
+        Call::new(async move {
+            Ok(match this.inner.get() {
+                Some(run) => run.lost().await,
+                None => Loss::Forked,
+            })
+        })
+        .within(limit, |limit| {
+            Error::deadline_exceeded(format!("not lost within {limit:?}"))
+        })
+    }
+
     /// Records the exit code, 0 for success, and the end of the output.
     pub fn finish(&self, exit_code: i32, output: Bytes) -> Call<()> {
         let this = self.clone();

@@ -76,16 +76,19 @@ impl Lock {
     /// Waits for the lock and takes it. Cancelling the call leaves no key behind that could own the lock.
     ///
     /// # Errors
-    /// `LockTimeout`: the lock was not free within `limit`. A limit of zero tries once, without waiting. See [`client::Lock::lock`].
+    /// `LockTimeout`: another client still held the lock after `limit`. A limit of zero tries once, without waiting. `Unavailable`: the
+    /// cluster did not answer. See [`client::Lock::try_lock_for`].
     pub fn lock(&self, limit: Option<Duration>) -> Call<Guard> {
-        let (this, name) = (self.clone(), self.name.clone());
-        if limit == Some(Duration::ZERO) {
-            return Call::new(async move {
-                held_without_waiting(&this.client, &this.name, this.get()?.try_lock().await?)
-            });
-        }
-        Call::new(async move { Ok(held(&this.client, this.get()?.lock().await?)) })
-            .within(limit, move |limit| not_free(&name, limit))
+        let this = self.clone();
+        Call::new(async move {
+            let lock = this.get()?;
+            let guard = match limit {
+                None => Some(lock.lock().await?),
+                Some(Duration::ZERO) => lock.try_lock().await?,
+                Some(limit) => lock.try_lock_for(limit).await?,
+            };
+            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+        })
     }
 
     /// Takes the lock if it is free.
@@ -101,30 +104,16 @@ impl Lock {
 }
 
 /// The error for a lock that was not free within `limit`.
-pub(crate) fn not_free(name: &Bytes, limit: Duration) -> Error {
-    let name = String::from_utf8_lossy(name);
+pub(crate) fn not_free(name: &Bytes, limit: Option<Duration>) -> Error {
+    let (name, limit) = (String::from_utf8_lossy(name), limit.unwrap_or_default());
     if limit.is_zero() {
         return Error::lock_timeout(format!("{name:?} was not free"));
     }
     Error::lock_timeout(format!("{name:?} was not free within {limit:?}"))
 }
 
-pub(crate) fn held(client: &Client, guard: LockGuard) -> Guard {
-    Guard::new(client, Held::Lock(guard))
-}
-
-/// The answer to an attempt without waiting.
-pub(crate) fn held_without_waiting(
-    client: &Client,
-    name: &Bytes,
-    guard: Option<LockGuard>,
-) -> Result<Guard> {
-    let guard = guard.ok_or_else(|| not_free(name, Duration::ZERO))?;
-    Ok(held(client, guard))
-}
-
 pub(crate) fn held_if_free(client: &Client, guard: Option<LockGuard>) -> Option<Guard> {
-    guard.map(|guard| held(client, guard))
+    guard.map(|guard| Guard::new(client, Held::Lock(guard)))
 }
 
 /// A held lock or leadership. Dropping the last clone releases it in the background. In a forked child it is lost.
@@ -260,13 +249,15 @@ impl Guard {
         })
     }
 
-    /// Releases the lock or resigns the leadership. Releasing it again does nothing.
+    /// Releases the lock or resigns the leadership. Releasing it again does nothing. If the call is cancelled or dropped, the release
+    /// continues in the background.
     ///
     /// # Errors
     /// `LockLost`: it had been lost before. `DeadlineExceeded`: the server has not answered yet; the release continues in the background.
     pub fn release(&self) -> Call<()> {
-        let this = self.clone();
+        let releasing = ReleaseOnDrop(self.clone());
         Call::new(async move {
+            let this = releasing.guard();
             let held = this.get_held()?;
             if !this.facts.released.swap(true, Ordering::Relaxed) {
                 match held {
@@ -276,6 +267,15 @@ impl Guard {
             }
             Ok(())
         })
+    }
+
+    /// Releases the lock or resigns the leadership without waiting. Releasing it again does nothing.
+    pub fn release_in_background(&self) {
+        if let Some(held) = self.held.get()
+            && !self.facts.released.swap(true, Ordering::Relaxed)
+        {
+            held.guard().release_in_background();
+        }
     }
 
     fn get(&self) -> Result<&Held> {
@@ -288,6 +288,21 @@ impl Guard {
     fn get_held(&self) -> Result<&Held> {
         let lost = || Error::lock_lost(format!("the lock was lost: {}", Loss::Forked));
         self.held.get().ok_or_else(lost)
+    }
+}
+
+/// Releases a guard whose release was cancelled before it began.
+struct ReleaseOnDrop(Guard);
+
+impl ReleaseOnDrop {
+    fn guard(&self) -> &Guard {
+        &self.0
+    }
+}
+
+impl Drop for ReleaseOnDrop {
+    fn drop(&mut self) {
+        self.0.release_in_background();
     }
 }
 

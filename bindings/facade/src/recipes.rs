@@ -9,9 +9,7 @@ use keystead_client::bytes::Bytes;
 use crate::call::Call;
 use crate::client::Client;
 use crate::error::{Error, Result};
-use crate::lock::{
-    Guard, SessionChoice, held, held_if_free, held_without_waiting, not_free, with_session_choice,
-};
+use crate::lock::{Guard, SessionChoice, held_if_free, not_free, with_session_choice};
 use crate::session::Session;
 
 /// A reader-writer lock by name.
@@ -99,14 +97,16 @@ impl RwLock {
     /// # Errors
     /// `LockTimeout`: a writer held it for all of `limit`. A limit of zero tries once, without waiting.
     pub fn read(&self, limit: Option<Duration>) -> Call<Guard> {
-        let (this, name) = (self.clone(), self.name.clone());
-        if limit == Some(Duration::ZERO) {
-            return Call::new(async move {
-                held_without_waiting(&this.client, &this.name, this.get()?.try_read().await?)
-            });
-        }
-        Call::new(async move { Ok(held(&this.client, this.get()?.read().await?)) })
-            .within(limit, move |limit| not_free(&name, limit))
+        let this = self.clone();
+        Call::new(async move {
+            let rwlock = this.get()?;
+            let guard = match limit {
+                None => Some(rwlock.read().await?),
+                Some(Duration::ZERO) => rwlock.try_read().await?,
+                Some(limit) => rwlock.try_read_for(limit).await?,
+            };
+            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+        })
     }
 
     /// Takes the lock for reading if no writer holds it.
@@ -120,14 +120,16 @@ impl RwLock {
     /// # Errors
     /// `LockTimeout`: it was not free within `limit`. A limit of zero tries once, without waiting.
     pub fn write(&self, limit: Option<Duration>) -> Call<Guard> {
-        let (this, name) = (self.clone(), self.name.clone());
-        if limit == Some(Duration::ZERO) {
-            return Call::new(async move {
-                held_without_waiting(&this.client, &this.name, this.get()?.try_write().await?)
-            });
-        }
-        Call::new(async move { Ok(held(&this.client, this.get()?.write().await?)) })
-            .within(limit, move |limit| not_free(&name, limit))
+        let this = self.clone();
+        Call::new(async move {
+            let rwlock = this.get()?;
+            let guard = match limit {
+                None => Some(rwlock.write().await?),
+                Some(Duration::ZERO) => rwlock.try_write().await?,
+                Some(limit) => rwlock.try_write_for(limit).await?,
+            };
+            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+        })
     }
 
     /// Takes the lock for writing if it is free.
@@ -153,14 +155,16 @@ impl Semaphore {
     /// # Errors
     /// `LockTimeout`: no permit was free within `limit`. A limit of zero tries once, without waiting.
     pub fn acquire(&self, limit: Option<Duration>) -> Call<Guard> {
-        let (this, name) = (self.clone(), self.name.clone());
-        if limit == Some(Duration::ZERO) {
-            return Call::new(async move {
-                held_without_waiting(&this.client, &this.name, this.get()?.try_acquire().await?)
-            });
-        }
-        Call::new(async move { Ok(held(&this.client, this.get()?.acquire().await?)) })
-            .within(limit, move |limit| not_free(&name, limit))
+        let this = self.clone();
+        Call::new(async move {
+            let semaphore = this.get()?;
+            let guard = match limit {
+                None => Some(semaphore.acquire().await?),
+                Some(Duration::ZERO) => semaphore.try_acquire().await?,
+                Some(limit) => semaphore.try_acquire_for(limit).await?,
+            };
+            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+        })
     }
 
     /// Takes a permit if one is free.

@@ -90,6 +90,16 @@ impl Election {
         self.acquire(value.into(), WhenHeld::GiveUp).await
     }
 
+    /// Campaigns for `limit`. `None` if another candidate still leads. See
+    /// [`Lock::try_lock_for`](crate::Lock::try_lock_for), also for the errors.
+    pub async fn try_campaign_for(
+        &self,
+        value: impl Into<Bytes>,
+        limit: Duration,
+    ) -> Result<Option<Leadership>> {
+        self.acquire(value.into(), WhenHeld::WaitFor(limit)).await
+    }
+
     async fn acquire(&self, value: Bytes, when_held: WhenHeld) -> Result<Option<Leadership>> {
         let request = AcquireRequest {
             prefix: queue(&self.name),
@@ -132,7 +142,8 @@ impl Leadership {
     /// [`Client::txn`].
     pub async fn proclaim(&self, value: impl Into<Bytes>) -> Result<()> {
         let put = Put {
-            lease: self.0.lease(),
+            // An operator may have moved the key to the lease of a handover.
+            ignore_lease: true,
             ..Put::new(self.0.key().clone(), value)
         };
         self.0.put_with(put).await?;

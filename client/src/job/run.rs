@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
 use super::record::{JobResult, Record};
@@ -12,7 +13,9 @@ use crate::client::Client;
 use crate::error::{Error, Outcome, Result};
 use crate::kv::swap::{Change, Expected, Swap};
 use crate::lock::queue_entry::{is_transient, lost};
+use crate::lock::tenure::{KeyChange, Tenure};
 use crate::session::Session;
+use crate::session::lease_validity::{Loss, SessionState};
 
 /// How long [`JobRun::finish`] waits for a server that does not answer.
 const FINISH_LIMIT: Duration = Duration::from_secs(60);
@@ -21,7 +24,7 @@ const FINISH_LIMIT: Duration = Duration::from_secs(60);
 const MAX_REPEATS: u32 = 3;
 
 /// A run of a [`Job`](super::Job), which this process has to itself. Finish it with its result. If it is dropped
-/// instead, or the process dies, the job counts as died.
+/// instead, or the process dies, the job counts as died. Stop its work when [`JobRun::lost`] returns.
 pub struct JobRun {
     client: Client,
     key: Bytes,
@@ -29,6 +32,7 @@ pub struct JobRun {
     revision: i64,
     record: Record,
     session: Session,
+    tenure: Tenure,
     began: Instant,
 }
 
@@ -58,20 +62,57 @@ impl JobRun {
             write(client, &key, revision, &record).await
         };
         match claimed {
-            Ok(Some(revision)) => Ok(Some(JobRun {
-                client: client.clone(),
-                key,
-                revision,
-                record,
-                session,
-                began: Instant::now(),
-            })),
+            Ok(Some(revision)) => {
+                let run = JobRun {
+                    client: client.clone(),
+                    key,
+                    revision,
+                    record,
+                    tenure: Tenure::new(session.handle().clone()),
+                    session,
+                    began: Instant::now(),
+                };
+                run.watch_record();
+                Ok(Some(run))
+            }
             not_claimed => {
                 // The record may still be written late. Without its leases it does not hold up the next caller.
                 let _ = tokio::join!(client.revoke(period.lease), session.close());
                 not_claimed.map(|_| None)
             }
         }
+    }
+
+    /// Ends the run when its record is deleted or replaced, because another run may then begin.
+    fn watch_record(&self) {
+        let revision = self.revision;
+        let judge = move |kv: &KeyValue| {
+            (kv.mod_revision != revision).then_some(KeyChange::Gone(Loss::Revoked))
+        };
+        let (client, key) = (self.client.clone(), self.key.clone());
+        let watch = self.tenure.clone().watch(client, key, judge);
+        self.session.handle().run(watch);
+    }
+
+    /// Whether this process still has the job to itself, judged by the local clock. Makes no call to the server.
+    pub fn held(&self) -> bool {
+        self.state().loss().is_none()
+    }
+
+    /// The state of the run now, judged by the local clock. Makes no call to the server.
+    pub fn state(&self) -> SessionState {
+        self.tenure.state()
+    }
+
+    /// Waits until another run may begin: this process was cut off for almost a minute, the job's record was deleted or
+    /// replaced, or the run was finished.
+    pub async fn lost(&self) -> Loss {
+        self.tenure.lost().await
+    }
+
+    /// The time until another run may begin, if no further renewal succeeds. See [`Guard::time_left`](crate::Guard::time_left).
+    pub fn time_left(&self) -> Duration {
+        self.tenure.time_left()
     }
 
     /// Records the result: the exit code, 0 for success, and the end of the output. Waits up to a minute for a server
@@ -86,11 +127,19 @@ impl JobRun {
             result: Some(result),
             ..self.record.clone()
         };
+        self.tenure.end();
+        let recorded = self.store(&record).await;
+        // Without a result the run counts as died, which it does only once its lease has ended.
+        let _ = self.session.close().await;
+        recorded
+    }
+
+    async fn store(&self, record: &Record) -> Result<()> {
         let ended = Instant::now();
         let mut failures = 0;
         loop {
-            match write(&self.client, &self.key, self.revision, &record).await {
-                Ok(Some(_)) => break,
+            match write(&self.client, &self.key, self.revision, record).await {
+                Ok(Some(_)) => return Ok(()),
                 Ok(None) => return Err(lost("another run of this job has begun")),
                 Err(error) if is_transient(&error) && ended.elapsed() < FINISH_LIMIT => {
                     failures += 1;
@@ -99,9 +148,13 @@ impl JobRun {
                 Err(error) => return Err(error),
             }
         }
-        // The result is recorded, so no client asks for this lease any more.
-        let _ = self.session.close().await;
-        Ok(())
+    }
+}
+
+impl Drop for JobRun {
+    fn drop(&mut self) {
+        // The watch of the record would keep the session alive.
+        self.tenure.end();
     }
 }
 

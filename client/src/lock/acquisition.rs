@@ -1,12 +1,15 @@
 //! Acquires a lock: adds a key to the queue, waits for its turn and returns the guard. It runs in the session's task to
-//! the end, even when the caller drops the future, so that it can remove the key itself.
+//! the end, even when the caller drops the future, so that it can remove the key itself. The same task then watches the
+//! holder's key.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tonic::Code;
 
 use super::guard::Guard;
 use super::queue_entry::{
@@ -15,8 +18,9 @@ use super::queue_entry::{
 };
 use super::turn::Place;
 use crate::backoff::ATTEMPTS;
+use crate::channel::Effect;
 use crate::client::Client;
-use crate::error::{Error, Outcome, Result};
+use crate::error::{Error, Kind, Outcome, Result};
 use crate::key_range::KeyRange;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range};
@@ -27,11 +31,17 @@ use crate::session::task::{SessionHandle, session_lost};
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 
+/// How long after its time limit an acquisition waits for the cluster's answer. It is enough for the election of a new
+/// leader, and lets a short limit succeed on a slow cluster.
+const OVERTIME: Duration = Duration::from_secs(3);
+
 /// What to do when the lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WhenHeld {
     /// Wait as long as necessary.
     Wait,
+    /// Wait this long, and give up if the cluster then confirms that the lock is held.
+    WaitFor(Duration),
     /// Give up. For a single permit, without ever having been in the queue.
     GiveUp,
 }
@@ -49,12 +59,41 @@ pub(crate) struct AcquireRequest {
     pub when_held: WhenHeld,
 }
 
-/// Acquires what `request` describes, with the session of `session_source`. `None` when it is held and the request does
-/// not wait. Dropping the future cancels the acquisition.
+/// Acquires what `request` describes, with the session of `session_source`. `None` when another client holds it and the
+/// request waits no longer. Dropping the future cancels the acquisition.
 pub(crate) async fn acquire(
     client: &Client,
     session_source: &SessionSource,
     request: AcquireRequest,
+) -> Result<Option<Guard>> {
+    let WhenHeld::WaitFor(limit) = request.when_held else {
+        return start(client, session_source, request, None).await;
+    };
+    // A limit beyond the clock's range is none.
+    let deadline = Instant::now().checked_add(limit);
+    let acquired = start(client, session_source, request, deadline);
+    let cause = match timeout(limit.saturating_add(OVERTIME), acquired).await {
+        Ok(Err(error)) if error.kind == Kind::DeadlineExceeded => error,
+        Ok(answered) => return answered,
+        Err(_) => Error::new(client.channel().timeout_failure(), Effect::Read, ""),
+    };
+    if failpoint!(OutageAsBusy) {
+        return Ok(None);
+    }
+    // Callers of `lock_within` take `DeadlineExceeded` for a lock that is held.
+    Err(Error {
+        kind: Kind::Unavailable,
+        code: Code::Unavailable,
+        message: format!("cannot tell whether the lock is free: {}", cause.message),
+        ..cause
+    })
+}
+
+async fn start(
+    client: &Client,
+    session_source: &SessionSource,
+    request: AcquireRequest,
+    deadline: Option<Instant>,
 ) -> Result<Option<Guard>> {
     let session = session_source.handle(client).await?;
     let (reply, acquired) = oneshot::channel();
@@ -67,6 +106,7 @@ pub(crate) async fn acquire(
         permits: request.permits,
         value: request.value,
         when_held: request.when_held,
+        deadline,
     };
     session.run(acquisition.run(reply));
     drop(session);
@@ -83,6 +123,8 @@ struct Acquisition {
     permits: usize,
     value: Bytes,
     when_held: WhenHeld,
+    /// When to stop waiting.
+    deadline: Option<Instant>,
 }
 
 /// The key is in the queue.
@@ -110,27 +152,43 @@ impl Acquisition {
         };
         // From here on, dropping the guard removes the key.
         let guard = Guard::new(entry);
-        let turn = if place == Place::Owner {
-            Ok(())
-        } else if self.when_held == WhenHeld::GiveUp {
-            drop(guard);
-            let _ = reply.send(Ok(None));
-            return;
-        } else {
-            tokio::select! {
-                // A paused process may learn of its turn before it learns that the session has ended.
-                turn = guard.entry().wait_for_turn(place) => turn.and_then(|()| self.session.usable()),
+        let owns = match place {
+            Place::Owner => Ok(true),
+            _ if self.when_held == WhenHeld::GiveUp => Ok(false),
+            place => tokio::select! {
+                owns = self.wait(guard.entry(), place) => owns,
                 loss = self.session.validity().lost() => Err(session_lost(loss)),
                 () = reply.closed() => return,
-            }
+            },
         };
-        let _ = match turn {
-            Ok(()) => reply.send(Ok(Some(guard))),
-            Err(error) => {
+        // A paused process may learn of its turn before it learns that the session has ended.
+        match owns.and_then(|owns| self.session.usable().map(|()| owns)) {
+            Ok(true) => {
+                let watch = guard.watch_key();
+                let _ = reply.send(Ok(Some(guard)));
+                watch.await;
+            }
+            not_acquired => {
                 drop(guard);
-                reply.send(Err(error))
+                let _ = reply.send(not_acquired.map(|_| None));
+            }
+        }
+    }
+
+    /// Waits for the entry's turn until the deadline, and returns whether the entry owns the lock.
+    async fn wait(&self, entry: &QueueEntry, place: Place) -> Result<bool> {
+        let deadline = async {
+            match self.deadline {
+                Some(deadline) => sleep_until(deadline).await,
+                None => pending().await,
             }
         };
+        tokio::select! {
+            turn = entry.wait_for_turn(place) => return turn.map(|()| true),
+            () = deadline => {}
+        }
+        // A watch is silent in an outage too, so only a read shows that the lock is still held.
+        entry.owns_now().await
     }
 
     /// Adds the key to the queue. A request with an unknown outcome is repeated until it is certain whether the key

@@ -1,13 +1,17 @@
 //! The guard of a held lock or leadership: guarded writes, the fencing token and the notification of its loss.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{oneshot, watch};
+use keystead_proto::mvccpb::KeyValue;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Code;
 
 use super::queue_entry::{QueueEntry, lost};
+use super::tenure::{KeyChange, Tenure};
+use super::value::handover_lease;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::key_range::KeyRange;
 use crate::kv::put::{Put, PutResult};
@@ -29,25 +33,39 @@ const MAX_OPS: usize = 127;
 /// paused between checking `held` and writing to another system may still write too late. Protect such writes with
 /// [`Guard::fencing_token`].
 ///
-/// Dropping the guard releases the lock in the background.
+/// Dropping the guard releases the lock in the background. Release a lost guard too, once the work has stopped: if an
+/// operator [takes the lock away](crate::Client::take_away), the next holder waits for that.
 pub struct Guard {
     entry: QueueEntry,
-    /// A guarded call found the key gone, or the guard was released.
-    gone: watch::Sender<bool>,
+    tenure: Tenure,
     released: AtomicBool,
 }
 
 impl Guard {
     pub(super) fn new(entry: QueueEntry) -> Guard {
         Guard {
+            tenure: Tenure::new(entry.session.clone()),
             entry,
-            gone: watch::Sender::new(false),
             released: AtomicBool::new(false),
         }
     }
 
     pub(super) fn entry(&self) -> &QueueEntry {
         &self.entry
+    }
+
+    /// Tells the guard when its key is deleted or taken away. The future ends with the guard.
+    pub(super) fn watch_key(&self) -> impl Future<Output = ()> + Send + use<> {
+        let created = self.entry.create_revision;
+        let judge = move |kv: &KeyValue| {
+            if kv.create_revision != created {
+                return Some(KeyChange::Gone(Loss::Revoked));
+            }
+            let is_taken_away = kv.lease == handover_lease(created) && !failpoint!(IgnoreRelease);
+            is_taken_away.then_some(KeyChange::TakenAway { lease: kv.lease })
+        };
+        let (client, key) = (self.entry.client.clone(), self.key().clone());
+        self.tenure.clone().watch(client, key, judge)
     }
 
     /// A number that is higher for every later holder: the create revision of the key. Send it with writes to other
@@ -61,7 +79,7 @@ impl Guard {
         &self.entry.key
     }
 
-    /// The lease to which the key is attached.
+    /// The lease of the session that holds the lock.
     pub fn lease(&self) -> i64 {
         self.entry.session.validity().lease()
     }
@@ -79,20 +97,28 @@ impl Guard {
 
     /// The state of the lock now, judged by the local clock. Makes no call to the server.
     pub fn state(&self) -> SessionState {
-        if *self.gone.borrow() {
-            return SessionState::Lost(Loss::Revoked);
-        }
-        self.entry.session.validity().state()
+        self.tenure.state()
     }
 
-    /// Waits until the lock is lost: the session ended, a guarded call found the key gone, or the guard was released.
+    /// Waits until the lock is lost: the session ended, an operator takes the lock away, the key was deleted, or the
+    /// guard was released. A change of the key shows within about a second.
     pub async fn lost(&self) -> Loss {
-        let mut gone = self.gone.subscribe();
-        tokio::select! {
-            loss = self.entry.session.validity().lost() => loss,
-            // The sender is a field of `self`, so the channel is open.
-            _ = gone.wait_for(|&gone| gone) => Loss::Revoked,
-        }
+        self.tenure.lost().await
+    }
+
+    /// The time until the next holder may start, if no further renewal succeeds. After a loss, it is the time that is
+    /// left to stop. It has no margin for clocks that run at different speeds.
+    pub fn time_left(&self) -> Duration {
+        self.tenure.time_left()
+    }
+
+    /// Releases the lock without waiting, as dropping the guard does. Does nothing if it was released before.
+    pub fn release_in_background(&self) {
+        self.give_back(|outcome| {
+            if let Err(error) = outcome {
+                tracing::debug!(%error, "a guard was not released; its key ends with the lease");
+            }
+        });
     }
 
     /// Writes a key if the lock is held, atomically.
@@ -152,7 +178,7 @@ impl Guard {
                 ..within
             }),
             Some(OpResult::Range(own)) if !done.succeeded => {
-                self.gone.send_replace(true);
+                self.tenure.end();
                 Err(lost(match own.kvs.first() {
                     None => "its key was removed",
                     Some(_) => "its key was replaced by another client",
@@ -167,13 +193,14 @@ impl Guard {
     /// Releases the lock and waits for the answer until the deadline. After that the release continues in the
     /// background.
     pub(crate) async fn release(&self) -> Result<()> {
+        let loss = self.state().loss();
         let (reply, released) = oneshot::channel();
         self.give_back(|outcome| {
             let _ = reply.send(outcome);
         });
         let deadline = self.entry.client.call_options().deadline;
         match timeout(deadline, released).await {
-            Ok(Ok(Ok(true))) => Ok(()),
+            Ok(Ok(Ok(true))) => loss.map_or(Ok(()), |loss| Err(lost(loss))),
             Ok(Ok(Ok(false))) => Err(lost("its key had been removed")),
             Ok(Ok(Err(error))) => Err(error),
             Ok(Err(_)) => Err(lost(Loss::Revoked)),
@@ -188,10 +215,13 @@ impl Guard {
         }
     }
 
-    /// Releases the lock in the session's task and passes the outcome to `report`.
+    /// Releases the lock in the session's task and passes the outcome to `report`. Only the first call does so: after it,
+    /// the key's name may belong to another guard.
     fn give_back(&self, report: impl FnOnce(Result<bool>) + Send + 'static) {
-        self.released.store(true, Ordering::Relaxed);
-        self.gone.send_replace(true);
+        if self.released.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        self.tenure.end();
         let entry = self.entry.clone();
         self.entry
             .session
@@ -201,12 +231,8 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        if !self.released.load(Ordering::Relaxed) {
-            self.give_back(|outcome| {
-                if let Err(error) = outcome {
-                    tracing::debug!(%error, "a dropped guard was not released; its key ends with the lease");
-                }
-            });
+        if !failpoint!(KeepAbandonedKey) {
+            self.release_in_background();
         }
     }
 }

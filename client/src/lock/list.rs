@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
-use super::value::{EntryValue, Sharing};
+use super::value::{EntryValue, Sharing, handover_lease};
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
@@ -29,12 +29,19 @@ pub struct LockClient {
     /// Its process. `None` for users of Go's packages and for candidates of an election, whose keys have no room for
     /// it.
     pub process: Option<Process>,
-    /// Its key in the queue. Deleting the key takes the lock away.
+    /// Its key in the queue. Deleting the key hands the lock over at once; [`Client::take_away`] waits for the holder.
     pub key: Bytes,
-    /// The lease of its session.
+    /// The lease of its session, or that of the handover while the lock is being taken away.
     pub lease: i64,
     /// Its fencing token.
     pub fencing_token: i64,
+}
+
+impl LockClient {
+    /// Whether an operator has begun to take the lock away from this holder.
+    pub fn is_being_taken_away(&self) -> bool {
+        self.lease == handover_lease(self.fencing_token)
+    }
 }
 
 /// A key of a queue.
@@ -72,7 +79,7 @@ impl Client {
 }
 
 /// The name of the lock and the entry. `None` if the key does not belong to a queue: its last part must be the key's
-/// own lease, or for Go's `recipes.RWMutex` a time.
+/// own lease, or for Go's `recipes.RWMutex` a time. During a handover the key has another lease.
 fn read(kv: &KeyValue) -> Option<(Bytes, Entry)> {
     let slash = kv.key.iter().rposition(|&byte| byte == b'/')?;
     let (queue, own) = (kv.key.slice(..slash), &kv.key[slash + 1..]);
@@ -81,11 +88,13 @@ fn read(kv: &KeyValue) -> Option<(Bytes, Entry)> {
         && own
             .strip_prefix(lease.as_bytes())
             .is_some_and(|number| number.is_empty() || number.starts_with(b"-"));
+    let in_handover = kv.lease == handover_lease(kv.create_revision);
     let value = EntryValue::read(&kv.value);
     let sharing = match &value {
-        _ if !named_by_lease => of_go(&queue, own).filter(|_| kv.lease != 0)?,
+        _ if !named_by_lease && !in_handover => of_go(&queue, own).filter(|_| kv.lease != 0)?,
         Some(value) => value.sharing,
-        None => Sharing::Exclusive,
+        None if named_by_lease => Sharing::Exclusive,
+        None => of_go(&queue, own).unwrap_or_default(),
     };
     let part = match sharing {
         Sharing::Exclusive | Sharing::Permits(_) => "",
@@ -197,6 +206,16 @@ mod tests {
         ];
         assert_eq!(listed(&rwlock), ["t [1, 2] [3, 4]"]);
         assert_eq!(listed(&rwlock[2..]), ["t [1] [2]"]);
+    }
+
+    #[test]
+    fn a_holder_stays_listed_during_a_handover() {
+        let keys = [
+            ("x/2a", handover_lease(1), ""),
+            ("x/2b", 0x2b, ""),
+            ("t/read/1736000000000000000", handover_lease(3), ""),
+        ];
+        assert_eq!(listed(&keys), ["t [3] []", "x [1] [2]"]);
     }
 
     #[test]

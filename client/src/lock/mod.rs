@@ -1,13 +1,16 @@
 //! Locks that detect their loss. `acquisition` adds a key to the lock's queue and waits for its turn, `queue_entry` is
 //! that key, `value` is what it stores, and `guard` is what the holder gets. `queue_watch` reports the deletions in a
 //! queue, and `turn` derives the owner from them. `wait` waits for a single change. An election uses the same queue, with
-//! its candidates' values. `list` shows the queues.
+//! its candidates' values. `list` shows the queues. `tenure` tells a holder of its loss, and `handover` lets an operator
+//! take a lock away.
 
 pub(crate) mod acquisition;
 pub(crate) mod guard;
+pub(crate) mod handover;
 pub(crate) mod list;
 pub(crate) mod queue_entry;
 pub(crate) mod queue_watch;
+pub(crate) mod tenure;
 mod turn;
 pub(crate) mod value;
 pub(crate) mod wait;
@@ -16,7 +19,6 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::timeout;
 use tonic::Code;
 
 use crate::client::Client;
@@ -92,19 +94,24 @@ impl Lock {
         }
     }
 
-    /// Like [`Lock::lock`], for at most `limit`.
+    /// Like [`Lock::try_lock_for`], with an error for a lock that is held.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: the lock did not become free in time. Otherwise see [`Lock::lock`].
+    /// `DeadlineExceeded`: another client still held the lock after `limit`. Otherwise see [`Lock::try_lock_for`].
     pub async fn lock_within(&self, limit: Duration) -> Result<LockGuard> {
-        timeout(limit, self.lock()).await.unwrap_or_else(|_| {
+        self.try_lock_for(limit).await?.ok_or_else(|| {
             let message = format!("the lock was not free within {limit:?}");
-            Err(Error::local(
-                Kind::DeadlineExceeded,
-                Code::DeadlineExceeded,
-                message,
-            ))
+            Error::local(Kind::DeadlineExceeded, Code::DeadlineExceeded, message)
         })
+    }
+
+    /// Waits for the lock for `limit`. Returns `None` only if the cluster then confirms that another client holds it.
+    /// That answer may take up to three more seconds.
+    ///
+    /// # Errors
+    /// `Unavailable`: the cluster did not answer in time, so the lock may be free. Otherwise see [`Lock::lock`].
+    pub async fn try_lock_for(&self, limit: Duration) -> Result<Option<LockGuard>> {
+        self.acquire(WhenHeld::WaitFor(limit)).await
     }
 
     /// Acquires the lock if it is free, and returns `None` otherwise without ever having joined the queue.
@@ -140,8 +147,8 @@ impl LockGuard {
     /// Releases the lock, for all users of this guard. The key is removed only if it is still the guard's own.
     ///
     /// # Errors
-    /// `LockLost`: the lock was lost or released before. `DeadlineExceeded`: no answer yet; the release continues in
-    /// the background.
+    /// `LockLost`: the lock was lost, taken away or released before. `DeadlineExceeded`: no answer yet; the release
+    /// continues in the background.
     pub async fn unlock(&self) -> Result<()> {
         self.0.release().await
     }

@@ -63,7 +63,7 @@ impl QueueEntry {
         loop {
             let next = match place {
                 Place::Owner => return Ok(()),
-                Place::Gone => return Err(lost("its key was removed while it waited")),
+                Place::Gone => return Err(removed_while_waiting()),
                 Place::Behind(ahead) => self.follow(ahead).await,
                 Place::FarBehind { keys, revision } => {
                     let deleted = until_deleted(&self.client, keys, revision + 1).await;
@@ -83,6 +83,23 @@ impl QueueEntry {
                 }
                 Err(error) => return Err(error),
             };
+        }
+    }
+
+    /// Reads whether the entry owns the lock.
+    ///
+    /// # Errors
+    /// See [`QueueEntry::wait_for_turn`].
+    pub(super) async fn owns_now(&self) -> Result<bool> {
+        let mut failures = 0;
+        loop {
+            match self.read_place().await {
+                Ok(Place::Gone) => return Err(removed_while_waiting()),
+                Ok(place) => return Ok(place == Place::Owner),
+                Err(error) if is_transient(&error) => failures += 1,
+                Err(error) => return Err(error),
+            }
+            sleep(ATTEMPTS.after(failures)).await;
         }
     }
 
@@ -154,7 +171,8 @@ impl QueueEntry {
     /// Removes the entry, but not a later key of the same name. Returns true if it existed.
     ///
     /// # Errors
-    /// `LockLost`: the session has ended. Transient failures are retried until then.
+    /// `LockLost`: the session has ended. Transient failures are retried until then. After a refusal, the removal
+    /// continues in the background.
     pub(super) async fn release(self) -> Result<bool> {
         let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
         let ours = (!failpoint!(UnlockByKeyAlone)).then(|| self.owner());
@@ -176,7 +194,12 @@ impl QueueEntry {
                     failures += 1;
                     sleep(ATTEMPTS.after(failures)).await;
                 }
-                Err(error) => return Err(error),
+                Err(error) => {
+                    // The refusal may last, and a shared session would renew the key for as long as the client lives.
+                    self.client.sessions().retire(&self.session);
+                    self.remove_key(&[Duration::ZERO, LATE_APPLY_LIMIT]);
+                    return Err(error);
+                }
             }
         }
     }
@@ -187,19 +210,17 @@ impl QueueEntry {
             self.session.names().free(&self.name);
             return;
         }
-        remove_key(
-            &self.client,
-            &self.session,
-            &self.name,
-            &self.key,
-            &[LATE_APPLY_LIMIT],
-        );
+        self.remove_key(&[LATE_APPLY_LIMIT]);
+    }
+
+    fn remove_key(&self, delays: &'static [Duration]) {
+        remove_key(&self.client, &self.session, &self.name, &self.key, delays);
     }
 }
 
 /// Deletes the key of `name` in the background, once after each of `delays`, and then frees the name for reuse. Use it
 /// when an acquisition has an unknown outcome: the key may exist already, or may still be created within
-/// [`LATE_APPLY_LIMIT`].
+/// [`LATE_APPLY_LIMIT`]. A deletion that fails is repeated for as long as the session lasts.
 pub(super) fn remove_key(
     client: &Client,
     session: &Arc<SessionHandle>,
@@ -217,19 +238,30 @@ pub(super) fn remove_key(
     // The task holds neither the session nor the client: when they are dropped, the lease ends and the key with it.
     let weak = Arc::downgrade(session);
     session.run(async move {
-        let mut is_gone = false;
+        let is_renewed = || weak.upgrade().is_some_and(|it| it.usable().is_ok());
         for delay in delays {
             sleep(*delay).await;
-            let answer = channel.call(&rpc::DELETE_RANGE, &request, &options).await;
-            // A user who may not delete the key was not allowed to create it either.
-            is_gone = answer
-                .err()
-                .is_none_or(|error| error.kind == Kind::PermissionDenied);
+            let mut failures = 0_u32;
+            while let Err(error) = channel.call(&rpc::DELETE_RANGE, &request, &options).await {
+                // Repeating does not help. Most likely the user was not allowed to create the key either.
+                if error.kind == Kind::PermissionDenied {
+                    break;
+                }
+                if !is_renewed() {
+                    return;
+                }
+                failures = failures.saturating_add(1);
+                sleep(ATTEMPTS.after(failures)).await;
+            }
         }
-        if let (true, Some(session)) = (is_gone, weak.upgrade()) {
+        if let Some(session) = weak.upgrade() {
             session.names().free(&name);
         }
     });
+}
+
+fn removed_while_waiting() -> Error {
+    lost("its key was removed while it waited")
 }
 
 /// The error of a guard whose lock is not held any more.

@@ -1,5 +1,6 @@
 //! The value of a key in a lock's queue: which process created it, and how it shares the lock. Go's mutex leaves the
-//! value empty, and a candidate of an election puts its own text there.
+//! value empty, and a candidate of an election puts its own text there. The key's lease tells whether an operator is
+//! taking the lock away.
 
 use std::num::NonZeroU32;
 
@@ -8,6 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::Client;
 use crate::process::Process;
+
+/// The ids of the leases of handovers count from here. The page has the same number.
+const HANDOVER_LEASES: i64 = 0x7e1e_a5ed_0000_0000;
 
 /// The value, stored as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +49,12 @@ impl EntryValue {
     pub(super) fn read(value: &[u8]) -> Option<EntryValue> {
         serde_json::from_slice(value).ok()
     }
+}
+
+/// The id of the lease to which an operator moves the key with this create revision. It follows from the key, so that
+/// the holder and the lists recognise a handover without a further request.
+pub(super) fn handover_lease(create_revision: i64) -> i64 {
+    HANDOVER_LEASES.saturating_add(create_revision)
 }
 
 /// The value for a key that this process adds to a queue.

@@ -78,6 +78,12 @@ impl RwLock {
         self.acquire(Sharing::Read, WhenHeld::GiveUp).await
     }
 
+    /// Waits for the lock for `limit`, to read. `None` if a writer is still ahead. See
+    /// [`Lock::try_lock_for`](crate::Lock::try_lock_for), also for the errors.
+    pub async fn try_read_for(&self, limit: Duration) -> Result<Option<LockGuard>> {
+        self.acquire(Sharing::Read, WhenHeld::WaitFor(limit)).await
+    }
+
     /// Acquires the lock for writing, exclusively. Dropping the future cancels the request.
     ///
     /// # Errors
@@ -92,6 +98,12 @@ impl RwLock {
     /// See [`Lock::lock`](crate::Lock::lock).
     pub async fn try_write(&self) -> Result<Option<LockGuard>> {
         self.acquire(Sharing::Write, WhenHeld::GiveUp).await
+    }
+
+    /// Waits for the lock for `limit`, to write. `None` if another client still holds it. See
+    /// [`Lock::try_lock_for`](crate::Lock::try_lock_for), also for the errors.
+    pub async fn try_write_for(&self, limit: Duration) -> Result<Option<LockGuard>> {
+        self.acquire(Sharing::Write, WhenHeld::WaitFor(limit)).await
     }
 
     async fn acquire(&self, sharing: Sharing, when_held: WhenHeld) -> Result<Option<LockGuard>> {

@@ -81,6 +81,12 @@ impl Semaphore {
         self.take(WhenHeld::GiveUp).await
     }
 
+    /// Waits for a permit for `limit`. `None` if other clients still hold all of them. See
+    /// [`Lock::try_lock_for`](crate::Lock::try_lock_for), also for the errors.
+    pub async fn try_acquire_for(&self, limit: Duration) -> Result<Option<LockGuard>> {
+        self.take(WhenHeld::WaitFor(limit)).await
+    }
+
     async fn take(&self, when_held: WhenHeld) -> Result<Option<LockGuard>> {
         let request = AcquireRequest {
             prefix: queue(&self.name),

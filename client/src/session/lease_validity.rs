@@ -37,7 +37,7 @@ pub enum SessionState {
 pub enum Loss {
     /// The server did not answer a renewal in time.
     Expired = 1,
-    /// The session was closed, its lease was revoked, or the key of its lock was deleted.
+    /// The session was closed, its lease was revoked, or its lock was taken away or deleted.
     Revoked = 2,
     /// The server does not know the lease: the cluster was replaced, wiped or restored from a snapshot.
     Forgotten = 3,
@@ -183,6 +183,15 @@ impl LeaseValidity {
         match self.update(&renewal, now) {
             SessionState::Lost(_) => Duration::ZERO,
             SessionState::Active | SessionState::Suspect => now.until(renewal.deadline()),
+        }
+    }
+
+    /// How long after `now` the server keeps the lease without another renewal. Unlike the validity, it has no margin.
+    pub(crate) fn until_expiry(&self, now: Moment) -> Duration {
+        let renewal = self.renewal.lock();
+        match self.update(&renewal, now) {
+            SessionState::Lost(Loss::Revoked | Loss::Forgotten) => Duration::ZERO,
+            _ => now.until(renewal.sent.after(renewal.ttl)),
         }
     }
 

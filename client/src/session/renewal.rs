@@ -132,6 +132,13 @@ struct LeaseEntry {
     pending: Option<PendingRenewal>,
 }
 
+impl LeaseEntry {
+    /// When the unanswered renewal makes the stream count as silent.
+    fn silent_from(&self) -> Option<Moment> {
+        Some(self.pending?.sent.after(self.validity.ttl() / 3))
+    }
+}
+
 /// A renewal that was sent.
 #[derive(Clone, Copy)]
 struct PendingRenewal {
@@ -232,8 +239,8 @@ impl Task {
         let mut wake = now.after(MAX_SLEEP);
         for entry in self.leases.values() {
             wake = wake.min(entry.validity.next_change(now));
-            if matches!(self.link, Link::Open(_)) && entry.pending.is_none() {
-                wake = wake.min(entry.next);
+            if matches!(self.link, Link::Open(_)) {
+                wake = wake.min(entry.silent_from().unwrap_or(entry.next));
             }
         }
         if let Link::Closed(until) = self.link
@@ -251,10 +258,8 @@ impl Task {
     /// Drops a stream on which a renewal is unanswered for a third of the TTL, and ejects its endpoint if there is
     /// another one.
     fn drop_silent_stream(&mut self, now: Moment) {
-        let silent = self.leases.values().any(|entry| {
-            let pending = entry.pending;
-            pending.is_some_and(|pending| pending.sent.until(now) > entry.validity.ttl() / 3)
-        });
+        let mut silences = self.leases.values().filter_map(LeaseEntry::silent_from);
+        let silent = silences.any(|from| from <= now);
         if silent {
             let link = std::mem::replace(&mut self.link, Link::Closed(now));
             if let Link::Open((_, receiver)) = link {

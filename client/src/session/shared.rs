@@ -126,6 +126,12 @@ impl Sessions {
         closing.into_iter().collect()
     }
 
+    /// Stops sharing a session. It then ends with its last user, and so do the keys that could not be deleted.
+    pub(crate) fn retire(&self, session: &Arc<SessionHandle>) {
+        let is_other = |cell: &OnceCell<_>| cell.get().is_none_or(|it| !Arc::ptr_eq(it, session));
+        self.shared.lock().retain(|_, cell| is_other(cell));
+    }
+
     async fn shared(&self, client: &Client, ttl: Duration) -> Result<Arc<SessionHandle>> {
         loop {
             let cell = self.shared.lock().entry(ttl_secs(ttl)).or_default().clone();

@@ -9,8 +9,8 @@ use keystead_proto::etcdserverpb::compare::TargetUnion;
 use keystead_proto::etcdserverpb::request_op::Request;
 use keystead_proto::etcdserverpb::response_op::Response;
 use keystead_proto::etcdserverpb::{
-    DeleteRangeRequest, LeaseGrantResponse, LeaseRevokeResponse, PutResponse, RangeResponse,
-    ResponseHeader, ResponseOp, TxnRequest, TxnResponse, WatchResponse,
+    DeleteRangeRequest, LeaseGrantResponse, LeaseRevokeResponse, LeaseTimeToLiveResponse,
+    PutResponse, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse, WatchResponse,
 };
 use keystead_proto::mvccpb::event::EventType;
 use keystead_proto::mvccpb::{Event, KeyValue};
@@ -450,6 +450,134 @@ async fn try_lock_and_lock_within_fail_while_the_lock_is_held() {
         (error.kind, error.outcome),
         (Kind::DeadlineExceeded, Outcome::NotApplied)
     );
+}
+
+#[tokio::test]
+async fn a_lock_is_busy_only_if_the_cluster_says_so_at_the_end_of_the_limit() {
+    let waited = async |first: Reply, later: Reply| {
+        let member = member(move |count, _| match count {
+            0 => first.clone(),
+            usize::MAX => Reply::Silence,
+            _ => later.clone(),
+        })
+        .await;
+        let lock = member.client().lock("locks/x");
+        let waited = lock.try_lock_for(Duration::from_millis(10)).await;
+        waited.map(|guard| guard.is_some()).map_err(|it| it.kind)
+    };
+    let queue = |older| {
+        say(&txn(
+            true,
+            8,
+            vec![range_result(Some(7)), range_result(older)],
+        ))
+    };
+    let behind = || say(&key_created(5));
+    let slow = Reply::Late(Duration::from_millis(100), framed(&key_created(7)));
+    let no_leader = Reply::Fail(14, "etcdserver: no leader");
+    let (held, freed, slow, silent, cut_off, leaderless) = tokio::join!(
+        waited(behind(), queue(Some(5))),
+        waited(behind(), queue(None)),
+        waited(slow, Reply::Silence),
+        waited(Reply::Silence, Reply::Silence),
+        waited(behind(), Reply::Silence),
+        waited(behind(), no_leader),
+    );
+    assert_eq!([held, freed, slow], [Ok(false), Ok(true), Ok(true)]);
+    assert_eq!([silent, cut_off, leaderless], [Err(Kind::Unavailable); 3]);
+}
+
+#[tokio::test]
+async fn a_holder_is_told_of_an_operators_release_and_keeps_its_key_until_it_lets_go() {
+    let member = Member::start(|call| match call.method.as_str() {
+        "LeaseGrant" => say(&LeaseGrantResponse {
+            id: LEASE,
+            ttl: 600,
+            ..Default::default()
+        }),
+        "Txn" if is_release(call) => release_result(true),
+        "Txn" => say(&key_created(7)),
+        "Watch" => call.watch().map_or(Reply::Silence, |create| {
+            say(&WatchResponse {
+                header: header(8),
+                created: true,
+                watch_id: create.watch_id,
+                ..Default::default()
+            })
+        }),
+        "Range" => say(&RangeResponse {
+            header: header(8),
+            kvs: vec![KeyValue {
+                key: Bytes::from_static(KEY),
+                create_revision: 7,
+                lease: 0x7e1e_a5ed_0000_0007,
+                ..Default::default()
+            }],
+            count: 1,
+            ..Default::default()
+        }),
+        "LeaseTimeToLive" => say(&LeaseTimeToLiveResponse {
+            ttl: 200,
+            granted_ttl: 200,
+            ..Default::default()
+        }),
+        _ => Reply::Silence,
+    })
+    .await;
+    let guard = member.client().lock("locks/x").lock().await;
+    let guard = guard.expect("the lock is free");
+    let loss = tokio::time::timeout(LIMIT, guard.lost()).await;
+    assert_eq!((loss, guard.held()), (Ok(Loss::Revoked), false));
+    eventually("the time of the handover", async || {
+        let left = guard.time_left().as_secs();
+        (1..200).contains(&left).then_some(())
+    })
+    .await;
+    assert_eq!(member.calls("Txn").len(), 1);
+    let error = guard.unlock().await.expect_err("it was taken away");
+    assert_eq!(error.kind, Kind::LockLost);
+    wait_for_release(&member).await;
+}
+
+#[tokio::test]
+async fn a_guard_is_released_only_once() {
+    let member = member(|count, _| match count {
+        0 => say(&key_created(7)),
+        _ => release_result(true),
+    })
+    .await;
+    let guard = member.client().lock("locks/x").lock().await;
+    let guard = guard.expect("the lock is free");
+    guard.unlock().await.expect("the lock was held");
+    let error = guard.unlock().await.expect_err("it was released");
+    assert_eq!((error.kind, member.calls("Txn").len()), (Kind::LockLost, 2));
+}
+
+#[tokio::test]
+async fn a_key_whose_release_is_refused_is_deleted_later_and_its_session_is_no_longer_shared() {
+    let (txns, deletions) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let member = Member::start(move |call| match call.method.as_str() {
+        "LeaseGrant" => say(&LeaseGrantResponse {
+            id: LEASE,
+            ttl: 600,
+            ..Default::default()
+        }),
+        "Txn" if txns.fetch_add(1, Ordering::Relaxed) == 0 => say(&key_created(7)),
+        "Txn" => Reply::Fail(7, "etcdserver: permission denied"),
+        "DeleteRange" if deletions.fetch_add(1, Ordering::Relaxed) < 3 => {
+            Reply::Fail(14, "etcdserver: request timed out")
+        }
+        _ => Reply::Silence,
+    })
+    .await;
+    let client = member.client();
+    let guard = client.lock("locks/x").lock().await;
+    let guard = guard.expect("the lock is free");
+    let error = guard.unlock().await.expect_err("it is refused");
+    assert_eq!(error.kind, Kind::PermissionDenied);
+    member.asked("DeleteRange", 4).await;
+    drop(guard);
+    member.asked("LeaseRevoke", 1).await;
 }
 
 #[tokio::test]

@@ -1,0 +1,180 @@
+//! Tells a holder when its time is over: its session is lost, or its key is no longer its own. Guards and the runs of
+//! jobs both use it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::backoff::ATTEMPTS;
+use crate::client::Client;
+use crate::error::{Kind, Result};
+use crate::key_range::KeyRange;
+use crate::session::clock::Moment;
+use crate::session::lease_validity::{Loss, SessionState};
+use crate::session::task::SessionHandle;
+use crate::watch::Watch;
+use crate::watch::notice::{EventKind, Notice, ResetCause};
+
+/// A holder starts to watch its key after this time, so that a short hold costs no further request.
+const WATCH_AFTER: Duration = Duration::from_millis(500);
+
+/// The time for which this process holds something through a key and a session. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Tenure {
+    session: Arc<SessionHandle>,
+    end: watch::Sender<Option<End>>,
+}
+
+/// An end that the session does not know of.
+#[derive(Clone, Copy)]
+struct End {
+    loss: Loss,
+    /// When the next holder may start. `None` if only the session's lease is known to limit that.
+    handover: Option<Moment>,
+}
+
+/// What became of a holder's key.
+pub(crate) enum KeyChange {
+    /// It was deleted or replaced.
+    Gone(Loss),
+    /// An operator has moved it to this lease, with which it ends.
+    TakenAway { lease: i64 },
+}
+
+impl Tenure {
+    pub(crate) fn new(session: Arc<SessionHandle>) -> Tenure {
+        let end = watch::Sender::new(None);
+        Tenure { session, end }
+    }
+
+    pub(crate) fn state(&self) -> SessionState {
+        let end = *self.end.borrow();
+        match end {
+            Some(end) => SessionState::Lost(end.loss),
+            None => self.session.validity().state(),
+        }
+    }
+
+    pub(crate) async fn lost(&self) -> Loss {
+        let mut ends = self.end.subscribe();
+        let ended = async {
+            // The sender is a field of `self`, so the channel is open.
+            let end = ends.wait_for(Option::is_some).await.map(|end| *end);
+            let end = end.ok().flatten();
+            end.map_or(Loss::Revoked, |end| end.loss)
+        };
+        tokio::select! {
+            biased;
+            loss = ended => loss,
+            loss = self.session.validity().lost() => loss,
+        }
+    }
+
+    /// The time until the next holder may start, if no further renewal succeeds.
+    pub(crate) fn time_left(&self) -> Duration {
+        let now = Moment::now();
+        let of_lease = self.session.validity().until_expiry(now);
+        let handover = self.end.borrow().and_then(|end| end.handover);
+        handover.map_or(of_lease, |handover| of_lease.min(now.until(handover)))
+    }
+
+    /// Ends the tenure at once, and with it the watch of the key.
+    pub(crate) fn end(&self) {
+        self.publish(Loss::Revoked, Some(Moment::now()));
+    }
+
+    /// Keeps the first cause and the earliest handover.
+    fn publish(&self, loss: Loss, handover: Option<Moment>) {
+        self.end.send_modify(|end| {
+            let end = end.get_or_insert(End { loss, handover });
+            end.handover = end.handover.into_iter().chain(handover).min();
+        });
+    }
+
+    /// Watches `key` until the tenure ends, and ends it when the key is deleted or `judge` finds a change in it.
+    pub(crate) async fn watch(
+        self,
+        client: Client,
+        key: Bytes,
+        judge: impl Fn(&KeyValue) -> Option<KeyChange>,
+    ) {
+        let changed = async {
+            sleep(WATCH_AFTER).await;
+            // Boxed, so that a short hold does not allocate the memory of a watch.
+            Box::pin(until_changed(&client, &key, &judge)).await
+        };
+        let change = tokio::select! {
+            biased;
+            _ = self.lost() => None,
+            change = changed => change,
+        };
+        // A process that was paused may see the deletion first. Its session knows the cause.
+        if self.state().loss().is_some() {
+            return;
+        }
+        match change {
+            Some(KeyChange::Gone(loss)) => self.publish(loss, Some(Moment::now())),
+            Some(KeyChange::TakenAway { lease }) => {
+                self.publish(Loss::Revoked, None);
+                let asked = Moment::now();
+                if let Ok(lease) = Box::pin(client.time_to_live(lease)).await {
+                    let handover = asked.after(lease.remaining.unwrap_or_default());
+                    self.publish(Loss::Revoked, Some(handover));
+                }
+            }
+            None => {}
+        }
+    }
+}
+
+/// Waits for a change of the key, through all failures. `None` if the client was closed.
+async fn until_changed(
+    client: &Client,
+    key: &Bytes,
+    judge: &impl Fn(&KeyValue) -> Option<KeyChange>,
+) -> Option<KeyChange> {
+    let mut failures = 0_u32;
+    loop {
+        match watch_once(client, key, judge).await {
+            Ok(change) => return change,
+            Err(error) if error.kind == Kind::Closed => return None,
+            Err(error) => tracing::debug!(%error, "could not watch a holder's key; trying again"),
+        }
+        failures = failures.saturating_add(1);
+        sleep(ATTEMPTS.after(failures)).await;
+    }
+}
+
+async fn watch_once(
+    client: &Client,
+    key: &Bytes,
+    judge: &impl Fn(&KeyValue) -> Option<KeyChange>,
+) -> Result<Option<KeyChange>> {
+    let state_and_changes = Watch {
+        state_first: true,
+        ..Watch::new(KeyRange::key(key.clone()))
+    };
+    let watcher = client.watch(state_and_changes).await?;
+    while let Some(notice) = watcher.next().await? {
+        let change = match notice {
+            Notice::Reset { cause, kvs, .. } => match (kvs.first(), cause) {
+                (Some(kv), _) => judge(kv),
+                (None, ResetCause::Restored) => Some(KeyChange::Gone(Loss::Forgotten)),
+                (None, _) => Some(KeyChange::Gone(Loss::Revoked)),
+            },
+            Notice::Events { events, .. } => events.iter().find_map(|event| match event.kind {
+                EventKind::Put => judge(&event.kv),
+                EventKind::Delete => Some(KeyChange::Gone(Loss::Revoked)),
+            }),
+            _ => None,
+        };
+        if change.is_some() {
+            return Ok(change);
+        }
+    }
+    Ok(None)
+}
