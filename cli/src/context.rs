@@ -14,6 +14,7 @@ use keystead_client::{
 use tracing_subscriber::filter::LevelFilter;
 
 use crate::command_error::{CommandError, Exit, Result};
+use crate::error_output::ErrorOutput;
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::answer::Answer;
@@ -45,7 +46,7 @@ impl Context {
     /// An option has an invalid value, the password prompt failed, or DNS has no endpoints.
     pub async fn new(globals: GlobalOptions) -> Result<Context> {
         if globals.debug {
-            let subscriber = tracing_subscriber::fmt().with_writer(std::io::stderr);
+            let subscriber = tracing_subscriber::fmt().with_writer(|| ErrorOutput);
             subscriber.with_max_level(LevelFilter::DEBUG).init();
         }
         if globals.max_request_bytes != 0 || globals.max_recv_bytes != 0 {

@@ -9,6 +9,7 @@ mod command_line;
 mod commands;
 mod context;
 mod duration;
+mod error_output;
 mod etcdutl;
 mod global_options;
 mod go_format;
@@ -41,7 +42,11 @@ const ETCD_PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 const PROXIES: [&str; 2] = ["grpc-proxy", "gateway"];
 
 fn main() -> ExitCode {
-    run(std::env::args_os().collect())
+    let args: Vec<OsString> = std::env::args_os().collect();
+    match args.split_first() {
+        Some((name, args)) if name == child::watchdog::NAME => child::watchdog::main(args),
+        _ => run(args),
+    }
 }
 
 fn run(mut args: Vec<OsString>) -> ExitCode {

@@ -71,8 +71,12 @@ impl ProgramOutput {
 
     /// Waits until the output of a program that has ended is passed on. Returns the end of the
     /// output, and the error if a part of it was lost. A reader that closes its pipe is no error.
-    /// A stop signal ends the wait for a slow reader, with the error `Interrupted`.
-    pub async fn finish(mut self, signals: &mut StopSignals) -> (Vec<u8>, Option<io::Error>) {
+    /// A stop signal, now or before, ends the wait for a slow reader, with the error `Interrupted`.
+    pub async fn finish(
+        mut self,
+        signals: &mut StopSignals,
+        was_asked_to_stop: bool,
+    ) -> (Vec<u8>, Option<io::Error>) {
         let mut failure = None;
         let mut copied = async || {
             while let Some(error) = self.failures.recv().await {
@@ -82,7 +86,7 @@ impl ProgramOutput {
         if timeout(LINGER, copied()).await.is_err() {
             drop(self.stop);
             let must_stop = async {
-                match signals.came_during_program() {
+                match was_asked_to_stop {
                     true => sleep(LINGER).await,
                     false => signals.next().await,
                 }

@@ -6,6 +6,8 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 
 use anstyle::Style;
 
+use crate::error_output::ErrorOutput;
+
 /// The standard output. On a terminal it escapes all that is written; a pipe or a file gets the exact bytes.
 pub struct Output {
     out: BufWriter<StdoutLock<'static>>,
@@ -52,10 +54,10 @@ pub fn report(line: &str) {
 }
 
 /// Prints a line about a command that continues. The line names this program, because another one may share the error
-/// output, and an output that is gone does not end the command.
+/// output, and an output that is gone or full does not stop the command.
 pub fn notice(line: &str) {
     let line = format!("keystead: {}\n", escape(line.as_bytes()));
-    let _ = io::stderr().write_all(line.as_bytes());
+    let _ = ErrorOutput.write_all(line.as_bytes());
 }
 
 /// Spells out control characters and invalid UTF-8. Tabs and ends of lines stay. JSON stays valid, because it has the

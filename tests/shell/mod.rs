@@ -5,6 +5,8 @@ mod downgrade;
 mod mistakes;
 mod names;
 mod registry;
+mod running;
+mod supervisor;
 mod terminal;
 
 use std::ffi::OsStr;

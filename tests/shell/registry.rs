@@ -1,85 +1,23 @@
 //! `register`, `resolve` and `services`.
 
-use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::Duration;
 
 use keystead_client::serde_json::{self, Value, json};
 use keystead_tests::{Kind, Server, keystead};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process_group};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
-use tokio::process::{Child, ChildStderr, ChildStdout, Command};
-use tokio::time::timeout;
+use tokio::process::Command;
 
+use super::running::{Running, next_line};
 use super::{command, connect, finish, line, on_each, run};
 
-const LIMIT: Duration = Duration::from_secs(180);
 /// The lease survives a frozen machine.
 const REGISTER: &str = "register svc/api a:1 --ttl 10m";
 /// The end of a script that runs until it is stopped, and runs its traps meanwhile.
 const SERVE: &str = "echo started; for _ in $(seq 3000); do sleep 0.1; done";
-
-/// A command that runs in a process group of its own, as a terminal's job does.
-struct Running {
-    child: Child,
-    output: Lines<BufReader<ChildStdout>>,
-    errors: Lines<BufReader<ChildStderr>>,
-}
-
-impl Running {
-    fn start(command: &mut Command) -> Running {
-        let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.process_group(0).spawn().expect("it starts");
-        Running {
-            output: BufReader::new(child.stdout.take().expect("it is piped")).lines(),
-            errors: BufReader::new(child.stderr.take().expect("it is piped")).lines(),
-            child,
-        }
-    }
-
-    fn pid(&self) -> Pid {
-        let id = self.child.id().expect("it runs");
-        Pid::from_raw(id as i32).expect("it is positive")
-    }
-
-    fn send(&self, signal: Signal) {
-        kill_process(self.pid(), signal).expect("it runs");
-    }
-
-    fn press_ctrl_c(&self) {
-        kill_process_group(self.pid(), Signal::INT).expect("it runs");
-    }
-
-    async fn prints(&mut self, expected: &[&str]) {
-        for expected in expected {
-            assert_eq!(
-                next_line(&mut self.output).await.as_deref(),
-                Some(*expected)
-            );
-        }
-    }
-
-    /// Reads the error output up to a line with these words.
-    async fn reports(&mut self, words: &str) {
-        while !next_line(&mut self.errors)
-            .await
-            .expect(words)
-            .contains(words)
-        {}
-    }
-
-    async fn code(&mut self) -> Option<i32> {
-        let status = timeout(LIMIT, self.child.wait()).await.expect("it ends");
-        status.expect("it has a status").code()
-    }
-}
-
-async fn next_line(lines: &mut Lines<BufReader<impl AsyncRead + Unpin>>) -> Option<String> {
-    let line = timeout(LIMIT, lines.next_line()).await;
-    line.expect("a line in time").expect("it is text")
-}
 
 /// `register` with a shell script as its program. In the script, `$0` is `keystead`.
 fn register(server: &Server, options: &str, script: &str) -> Command {
@@ -287,7 +225,7 @@ async fn a_suspended_script_is_stopped_together_with_its_server() {
 }
 
 #[tokio::test]
-async fn the_server_of_a_script_is_awaited_until_it_ends_or_another_signal_arrives() {
+async fn the_server_of_a_script_is_awaited_until_it_ends_and_killed_after_another_signal() {
     let server = Server::start(Kind::Keystead, &[], &[])
         .await
         .expect("it is built");
@@ -308,7 +246,7 @@ async fn the_server_of_a_script_is_awaited_until_it_ends_or_another_signal_arriv
     running.prints(&["stopping"]).await;
     running.send(Signal::TERM);
     assert_eq!(running.code().await, Some(128 + 15));
-    kill_process_group(group, Signal::KILL).expect("the server still runs");
+    assert!(test_kill_process_group(group).is_err());
 }
 
 #[tokio::test]

@@ -1,4 +1,5 @@
-//! `lock`: holds a lock while a program runs, or until the command is stopped. It also lists locks.
+//! `lock`: holds a lock while a program runs, or until the command is stopped. It also lists locks, and takes
+//! them away.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
@@ -7,24 +8,27 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use keystead_client::{KeyRange, Lock as ClientLock, LockGuard, Range};
-use rustix::process::Signal;
-use tokio::time::timeout;
+use keystead_client::{KeyRange, Lock as ClientLock, LockClient, LockGuard, Range};
 
-use crate::child::{RunningProgram, StopSignals};
+use crate::child::{StopSignals, StopTiming, run_while_held};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::duration;
+use crate::go_format;
 use crate::output::answer::Answer;
 
-/// How long the program may take to stop after the lock is lost. Then it is killed.
-const GRACE: Duration = Duration::from_secs(5);
+/// By default a program may take this part of the TTL to stop. That leaves the client the time to replace a silent member,
+/// which it notices after two thirds of the TTL.
+const DEFAULT_GRACE_DIVISOR: u32 = 5;
+
+/// A program may take at most this part of the TTL to stop, because renewals come only every third of it.
+const MAX_GRACE_DIVISOR: u32 = 3;
 
 /// Holds a lock while a program runs, or until the command is stopped
 #[derive(Args)]
 #[command(after_help = "\
 The program gets the lock's key in ETCD_LOCK_KEY, and in ETCD_LOCK_REV a fencing token: a number that grows with every holder.
-If the lock is lost, the program is stopped. The command ends with the program's exit code, or with 75 if --try or --timeout did not get the lock. Put `--` before the program's options.
+If the lock is lost, the program and its process group are stopped before the lease ends. The command ends with the program's exit code, or with 75 if --try or --timeout found that another client holds the lock. Put `--` before the program's options.
 
 Example: keystead lock --timeout 10s locks/report -- make report")]
 pub struct Lock {
@@ -43,6 +47,12 @@ pub struct Lock {
     /// Show who holds the locks whose names begin with NAME, and who waits for them
     #[arg(long)]
     list: bool,
+    /// Take the lock NAME away: tell its holder, and wait until that has let go or its time is up
+    #[arg(long, conflicts_with_all = ["list", "no_wait", "timeout", "ttl"])]
+    release: bool,
+    /// The holder's time to stop [default: a fifth of --ttl; with --release, twice the holder's TTL]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_with_days)]
+    grace: Option<Duration>,
 }
 
 impl Lock {
@@ -52,14 +62,31 @@ impl Lock {
             let locks = context.client.locks(prefix.unwrap_or_default()).await?;
             return context.print(&Answer::Locks(&locks));
         }
+        if self.release {
+            let [name] = &self.args[..] else {
+                return Err(CommandError::arguments(
+                    "lock --release takes the name of one lock",
+                ));
+            };
+            return release(&context, name, self.grace).await;
+        }
         let Some((name, program)) = self.args.split_first() else {
             return Err(CommandError::arguments(
                 "lock takes a lock name argument and an optional command to execute",
             ));
         };
+        let ttl = Duration::from_secs(self.ttl);
+        if self
+            .grace
+            .is_some_and(|grace| grace > ttl / MAX_GRACE_DIVISOR)
+        {
+            return Err(CommandError::arguments(format!(
+                "the time to stop must lie inside the lease: --ttl must be at least {MAX_GRACE_DIVISOR} times --grace"
+            )));
+        }
         let mut signals = StopSignals::listen()?;
         let client = context.client_for(program.first())?;
-        let session = client.session(Duration::from_secs(self.ttl)).await?;
+        let session = client.session(ttl).await?;
         let lock = client.lock(bytes(name)).with_session(&session);
         let acquired = tokio::select! {
             acquired = self.acquire(&lock) => acquired,
@@ -76,7 +103,11 @@ impl Lock {
         };
         let done = match program {
             [] => hold(&context, &guard, &mut signals).await,
-            program => run(program, &guard, &mut signals).await,
+            program => {
+                let grace = self.grace.unwrap_or(session.ttl() / DEFAULT_GRACE_DIVISOR);
+                let timing = StopTiming::new(session.ttl(), grace);
+                run(program, &guard, timing, &mut signals).await
+            }
         };
         let released = guard.unlock().await;
         let closed = session.close().await;
@@ -85,22 +116,19 @@ impl Lock {
         Ok(closed?)
     }
 
-    /// Waits for the lock for as long as the options say. `None` if it was not free.
+    /// Waits for the lock for as long as the options say. `None` if another client holds it.
     async fn acquire(&self, lock: &ClientLock) -> Result<Option<LockGuard>> {
         let Some(limit) = self.no_wait.then_some(Duration::ZERO).or(self.timeout) else {
             return Ok(Some(lock.lock().await?));
         };
-        // The limit does not cut the first attempt short, because a slow server would look like a held lock.
+        // The first attempt has all of --command-timeout, so that a short limit gets a free lock from a slow server.
         let began = Instant::now();
         let guard = lock.try_lock().await?;
         let left = limit.saturating_sub(began.elapsed());
         if guard.is_some() || left.is_zero() {
             return Ok(guard);
         }
-        match timeout(left, lock.lock()).await {
-            Ok(acquired) => Ok(Some(acquired?)),
-            Err(_) => Ok(None),
-        }
+        Ok(lock.try_lock_for(left).await?)
     }
 }
 
@@ -111,6 +139,39 @@ fn not_free(name: &OsStr) -> CommandError {
         false => String::new(),
     };
     CommandError::new(Exit::NotFree, message)
+}
+
+/// Takes the lock away from the clients that hold it now, and waits until they are gone.
+async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Result<()> {
+    let Context {
+        client, printer, ..
+    } = context;
+    // A role may allow only the keys below the name.
+    let locks = client.locks([name.as_bytes(), b"/"].concat()).await?;
+    let lock = locks.iter().filter(|lock| lock.name == name.as_bytes());
+    let mut handovers = Vec::new();
+    for holder in lock.flat_map(|lock| &lock.holders) {
+        if let Some(handover) = client.take_away(holder, grace).await? {
+            let time = go_format::duration(handover.grace());
+            printer.line(&format!("{} has {time} to let go", describe(holder)))?;
+            handovers.push(handover);
+        }
+    }
+    for handover in &handovers {
+        handover.wait().await?;
+    }
+    let name = name.display();
+    printer.line(&match handovers.is_empty() {
+        true => format!("{name} is not held"),
+        false => format!("released {name}"),
+    })
+}
+
+fn describe(holder: &LockClient) -> String {
+    match &holder.process {
+        Some(it) => format!("{} ({}) on {}", it.program, it.pid, it.host),
+        None => format!("the holder of {}", String::from_utf8_lossy(&holder.key)),
+    }
 }
 
 /// Prints the lock's key and holds the lock until a signal arrives.
@@ -134,26 +195,23 @@ async fn hold(context: &Context, guard: &LockGuard, signals: &mut StopSignals) -
 }
 
 /// Runs the program. If the lock is lost, it stops the program.
-async fn run(program: &[OsString], guard: &LockGuard, signals: &mut StopSignals) -> Result<()> {
+async fn run(
+    program: &[OsString],
+    guard: &LockGuard,
+    timing: StopTiming,
+    signals: &mut StopSignals,
+) -> Result<()> {
     let mut command = Command::new(&program[0]);
     command
         .args(&program[1..])
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(guard.key()))
         .env("ETCD_LOCK_REV", guard.fencing_token().to_string())
         .stdin(Stdio::null());
-    let mut running = RunningProgram::start(command)?;
-    let status = tokio::select! {
-        status = running.run(signals) => status?,
-        loss = guard.lost() => {
-            running.send(Signal::TERM);
-            if timeout(GRACE, running.ended()).await.is_err() {
-                running.send(Signal::KILL);
-                running.ended().await?;
-            }
-            let message = format!("the lock was lost, so the command was stopped: {loss}");
-            return Err(CommandError::new(Exit::Error, message));
-        }
-    };
+    let ran = run_while_held(command, &**guard, timing, signals).await?;
+    let status = ran.status.map_err(|loss| {
+        let message = format!("the lock was lost, so the command was stopped: {loss}");
+        CommandError::new(Exit::Error, message)
+    })?;
     match status.code() {
         Some(0) => Ok(()),
         // Go reports -1 for a program that was ended by a signal.

@@ -41,5 +41,7 @@ pub fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
         .enable_all()
         .build()
         .map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
-    runtime.block_on(command)
+    let done = runtime.block_on(command);
+    crate::error_output::drain();
+    done
 }

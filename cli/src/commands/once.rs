@@ -7,9 +7,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
-use keystead_client::Client;
+use keystead_client::{Client, JobRun};
 
-use crate::child::{CANNOT_START, RunningProgram, StopSignals, check_installed, shell_code};
+use crate::child::{
+    CANNOT_START, StopSignals, StopTiming, check_installed, run_while_held, shell_code,
+};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::duration;
@@ -17,6 +19,9 @@ use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
 use crate::program_output::ProgramOutput;
 use crate::terminal::report;
+
+/// How long the program may take to stop when another run may begin. Then it is killed.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// Runs a program once in each period, on whichever host starts it first
 #[derive(Args)]
@@ -76,7 +81,7 @@ impl Once {
         };
         let mut command = Command::new(program);
         command.args(arguments);
-        let executed = execute(command, &mut signals).await;
+        let executed = execute(command, &run, &mut signals).await;
         let ending = executed.unwrap_or_else(Ending::not_started);
         if let Err(error) = run.finish(i32::from(ending.code), ending.output).await {
             report(&format!(
@@ -127,20 +132,28 @@ impl Ending {
     }
 }
 
-/// Runs the program and passes its output on. A run whose output was lost has failed.
-async fn execute(mut command: Command, signals: &mut StopSignals) -> Result<Ending> {
+/// Runs the program and passes its output on. A run whose output was lost has failed, and so has one that was
+/// stopped because another run may begin.
+async fn execute(mut command: Command, run: &JobRun, signals: &mut StopSignals) -> Result<Ending> {
     let output = ProgramOutput::of(&mut command)?;
-    let status = RunningProgram::start(command)?.run(signals).await?;
-    let (output, failure) = output.finish(signals).await;
+    let timing = StopTiming::new(JobRun::TTL, GRACE);
+    let ran = run_while_held(command, run, timing, signals).await?;
+    let (output, failure) = output.finish(signals, ran.was_asked_to_stop).await;
     let mut ending = Ending {
-        code: shell_code(status),
+        code: ran.status.map_or(Exit::Error.code(), shell_code),
         output,
         message: String::new(),
     };
+    if let Err(loss) = ran.status {
+        ending.message = format!("the job was lost, so the command was stopped: {loss}");
+        ending
+            .output
+            .extend(format!("\n{}", ending.message).bytes());
+    }
     if let Some(failure) = failure {
         let message = format!("a part of the program's output was lost: {failure}");
         ending.output.extend(format!("\n{message}").bytes());
-        if status.success() {
+        if ending.code == 0 {
             ending.code = Exit::Io.code();
         }
         // The reader that did not keep up may also be that of the error output.

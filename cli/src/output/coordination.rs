@@ -18,7 +18,13 @@ const UNKNOWN: &str = "unknown";
 /// One row for each holder, followed by those of the waiting clients.
 pub(super) fn lock_rows(locks: &[LockQueue], hex: bool) -> Table {
     let rows = locks.iter().flat_map(|lock| {
-        let holders = lock.holders.iter().map(|client| ("held", client));
+        let holders = lock
+            .holders
+            .iter()
+            .map(|client| match client.is_being_taken_away() {
+                true => ("releasing", client),
+                false => ("held", client),
+            });
         let waiters = lock.waiters.iter().map(|client| ("waiting", client));
         holders.chain(waiters).map(move |(state, client)| {
             let name = text(&lock.name, hex);

@@ -27,10 +27,6 @@ use run::JobRun;
 /// The prefix of the records in the client's namespace.
 const PREFIX: &str = "__jobs/";
 
-/// How long the run of a dead process counts as running. A process that is cut off for longer may see another run begin
-/// in the next period.
-const ALIVE_TTL: Duration = Duration::from_secs(60);
-
 /// The longest wait for the end of a period. Without it, a host that starts the job a little earlier than the host of
 /// the last run would skip a period.
 const MAX_WAIT: Duration = Duration::from_secs(5 * 60);

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
+use super::key;
 use super::record::{JobResult, Record};
-use super::{ALIVE_TTL, key};
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Outcome, Result};
@@ -37,6 +37,9 @@ pub struct JobRun {
 }
 
 impl JobRun {
+    /// How long the run of a dead process counts as running. A process that is cut off for this long loses its run.
+    pub const TTL: Duration = Duration::from_secs(60);
+
     /// Begins a run and its period, if the record is still that of `revision`.
     pub(super) async fn claim(
         client: &Client,
@@ -44,7 +47,7 @@ impl JobRun {
         every: Duration,
         revision: i64,
     ) -> Result<Option<JobRun>> {
-        let session = client.session(ALIVE_TTL).await?;
+        let session = client.session(JobRun::TTL).await?;
         let period = client.grant(every).await?;
         let record = Record {
             process: client.process(),

@@ -3,12 +3,13 @@
 
 mod check_options;
 mod presence;
-mod program;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::future::pending;
+use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
-use std::process::ExitStatus;
+use std::pin::pin;
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use clap::Args;
@@ -16,14 +17,15 @@ use keystead_client::{Endpoint, Register};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::child::{StopSignals, shell_code};
+use crate::child::{
+    CANNOT_START, Role, StopSignals, Supervisor, check_installed, is_ignored, shell_code,
+};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::duration;
 use crate::terminal::notice;
 use check_options::CheckOptions;
 use presence::{Presence, show_client_errors};
-use program::{Program, is_ignored};
 
 /// Resolvers learn of a change at once, and proxies that ask DNS within a few seconds. The program keeps half of the ten
 /// seconds that `docker stop` allows.
@@ -86,16 +88,29 @@ impl RegisterCommand {
         }
         let (program, drain) = match &self.program[..] {
             [] => (None, Duration::ZERO),
-            [name, arguments @ ..] => (Some(Program::start(name, arguments)?), DEFAULT_DRAIN),
+            [name, arguments @ ..] => (Some(start(name, arguments)?), DEFAULT_DRAIN),
         };
         supervise(presence, program, signals, self.drain.unwrap_or(drain)).await
     }
 }
 
+/// Starts the program. The exit code of a failure is a shell's.
+fn start(name: &OsStr, arguments: &[OsString]) -> Result<Supervisor> {
+    check_installed(name)?;
+    let mut command = Command::new(name);
+    command.args(arguments);
+    // A program that reads the terminal takes it, and would get Ctrl-C before its address is drained.
+    if io::stdin().is_terminal() {
+        command.stdin(Stdio::null());
+    }
+    let started = Supervisor::start(command, Role::Server);
+    started.map_err(|error| error.exit(Exit::Program(CANNOT_START)))
+}
+
 /// Runs until a signal arrives, the program ends or the cluster refuses the address. Then it ends the other two.
 async fn supervise(
     mut presence: Presence,
-    mut program: Option<Program>,
+    mut program: Option<Supervisor>,
     mut signals: StopSignals,
     drain: Duration,
 ) -> Result<()> {
@@ -114,11 +129,17 @@ async fn supervise(
     }
     let signal = stop.as_ref().ok().copied().flatten();
     let status = match &mut program {
-        Some(program) if matches!(stop, Ok(None)) => program.ended().await,
+        // The workers of a program that has crashed may take a while, and callers must not find them meanwhile.
+        Some(program) if matches!(stop, Ok(None)) => {
+            let mut finished = pin!(program.finish(&mut signals));
+            tokio::select! {
+                status = &mut finished => status,
+                () = presence.drain(Duration::ZERO) => finished.await,
+            }
+        }
         Some(program) => {
-            program
-                .stop(signal.unwrap_or(Signal::TERM), &mut signals)
-                .await
+            program.ask_to_stop(signal.unwrap_or(Signal::TERM));
+            program.finish(&mut signals).await
         }
         None => Ok(ExitStatus::default()),
     };
@@ -135,7 +156,7 @@ async fn supervise(
 }
 
 /// Waits for the end of the program, and for ever if there is none.
-async fn ended(program: &mut Option<Program>) -> Result<ExitStatus> {
+async fn ended(program: &mut Option<Supervisor>) -> Result<ExitStatus> {
     match program {
         Some(program) => program.ended().await,
         None => pending().await,

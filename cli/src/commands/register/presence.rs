@@ -10,6 +10,7 @@ use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::prelude::*;
 
 use crate::command_error::CommandError;
+use crate::error_output::ErrorOutput;
 use crate::go_format;
 use crate::terminal::notice;
 
@@ -129,7 +130,7 @@ impl Presence {
 pub(super) fn show_client_errors() {
     let has_error =
         filter_fn(|event| *event.level() <= Level::WARN && event.fields().field("error").is_some());
-    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| ErrorOutput);
     let lines = lines.without_time().with_ansi(false).with_filter(has_error);
     // This fails if --debug shows the whole log already.
     let _ = tracing_subscriber::registry().with(lines).try_init();

@@ -1,0 +1,88 @@
+//! Shares the terminal with a program in another process group, and suspends this process with it.
+//!
+//! The terminal suspends a program that uses it from outside the foreground group. The program gets the foreground only
+//! then, so that otherwise Ctrl-C still reaches this process, its script and the other commands of its pipeline.
+
+use std::fs::File;
+use std::mem::MaybeUninit;
+use std::os::fd::AsRawFd;
+
+use rustix::process::{Pid, Signal, getpgrp, getpid, kill_current_process_group, kill_process};
+
+/// The controlling terminal of this process.
+pub(super) struct Terminal(File);
+
+impl Terminal {
+    /// Call it before the program starts. `None` if this process has no terminal.
+    pub(super) fn open() -> Option<Terminal> {
+        let terminal = File::open("/dev/tty").ok()?;
+        // Shells ignore these in a command substitution. A program that inherited that would fail to read.
+        set_action(Signal::TTIN, libc::SIG_DFL);
+        set_action(Signal::TTOU, libc::SIG_DFL);
+        Some(Terminal(terminal))
+    }
+
+    /// Whether `group` is the foreground group.
+    pub(super) fn is_with(&self, group: Pid) -> bool {
+        self.foreground() == Some(group.as_raw_pid())
+    }
+
+    /// Gives the foreground to `group`. Returns false while this process is itself in the background.
+    pub(super) fn lend_to(&self, group: Pid) -> bool {
+        if self.is_with(getpgrp()) {
+            self.set_foreground(group);
+        }
+        // After a hangup the program must continue, to get the error.
+        self.is_with(group) || self.foreground().is_none()
+    }
+
+    /// Takes the foreground back if `group` has it.
+    pub(super) fn take_from(&self, group: Pid) {
+        if self.is_with(group) {
+            self.set_foreground(getpgrp());
+            // The terminal has suspended the commands of this pipeline that used it meanwhile.
+            let _ = kill_current_process_group(Signal::CONT);
+        }
+    }
+
+    fn foreground(&self) -> Option<libc::pid_t> {
+        // SAFETY: the call takes no pointer, and the descriptor is open.
+        let group = unsafe { libc::tcgetpgrp(self.0.as_raw_fd()) };
+        (group >= 0).then_some(group)
+    }
+
+    fn set_foreground(&self, group: Pid) {
+        // SAFETY: as in `foreground`. If it fails, the group or the terminal is gone.
+        unsafe { libc::tcsetpgrp(self.0.as_raw_fd(), group.as_raw_pid()) };
+    }
+}
+
+/// Lets this process write to the terminal and take it back from the background. Call it after the program has started,
+/// which must not inherit this.
+pub(super) fn allow_background_output() {
+    set_action(Signal::TTOU, libc::SIG_IGN);
+}
+
+/// Suspends this process as Ctrl-Z does, with its process group if `whole_job`. Returns when it is continued, or at once
+/// if there is no shell that could continue it.
+pub(super) fn suspend(whole_job: bool) {
+    let caught = set_action(Signal::TSTP, libc::SIG_DFL);
+    let _ = match whole_job {
+        true => kill_current_process_group(Signal::TSTP),
+        false => kill_process(getpid(), Signal::TSTP),
+    };
+    // SAFETY: the action is the one that the signal had before.
+    unsafe { libc::sigaction(libc::SIGTSTP, &caught, std::ptr::null_mut()) };
+}
+
+/// Sets `SIG_DFL` or `SIG_IGN`, and returns the previous action.
+fn set_action(signal: Signal, action: libc::sighandler_t) -> libc::sigaction {
+    // SAFETY: zeros are a valid action, both pointers are valid, and the new action names no function.
+    unsafe {
+        let mut new = MaybeUninit::<libc::sigaction>::zeroed().assume_init();
+        let mut previous = new;
+        new.sa_sigaction = action;
+        libc::sigaction(signal.as_raw(), &new, &mut previous);
+        previous
+    }
+}

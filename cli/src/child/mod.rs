@@ -1,0 +1,15 @@
+//! The programs that `lock`, `once` and `register` run. `supervisor` owns a program's process group, `job_control`
+//! shares the terminal with it, and `watchdog` stops it if this process is killed. `holder` stops it before another
+//! client gets its lock. `signals` are those that this process receives.
+
+mod executable;
+mod holder;
+mod job_control;
+mod signals;
+mod supervisor;
+pub mod watchdog;
+
+pub use executable::{CANNOT_START, check_installed, shell_code};
+pub use holder::{StopTiming, run_while_held};
+pub use signals::{StopSignals, is_ignored};
+pub use supervisor::{Role, Supervisor};

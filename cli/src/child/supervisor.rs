@@ -1,0 +1,325 @@
+//! Runs a program in a process group of its own, and stands in for it towards the terminal, systemd and container
+//! runtimes. The program has ended only when its whole group has.
+
+use std::io;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use rustix::process::{
+    Pid, Signal, WaitOptions, WaitStatus, kill_process, kill_process_group,
+    test_kill_process_group, wait,
+};
+use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
+use tokio::time::{sleep, timeout};
+
+use super::job_control::{self, Terminal};
+use super::signals::{ProgramSignals, StopSignals};
+use super::watchdog::{GROUP_POLL_INTERVAL, Watchdog};
+use crate::command_error::{CommandError, Exit, Result};
+use crate::terminal::notice;
+
+/// How long the rest of the group may take to end by itself, such as a `tee` of the output, or to leave the group as a
+/// daemon. It is also the longest wait after SIGKILL, because a zombie that nothing reaps stays in its group.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// How long the rest of the group has between SIGTERM and SIGKILL.
+const LEFTOVER_GRACE: Duration = Duration::from_secs(5);
+
+/// How often to look whether this process is in the foreground again. A shell sends no signal to a job that runs.
+const FOREGROUND_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What a program is, which decides who gets a signal.
+#[derive(Clone, Copy)]
+pub enum Role {
+    /// A script or a batch job, whose commands must stop together. If this process is killed, it has `grace` to do so.
+    Work { grace: Duration },
+    /// A server, which directs its workers itself.
+    Server,
+}
+
+impl Role {
+    fn is_for_group(self, signal: Signal) -> bool {
+        match self {
+            Role::Work { .. } => [
+                Signal::INT,
+                Signal::TERM,
+                Signal::HUP,
+                Signal::QUIT,
+                Signal::WINCH,
+            ]
+            .contains(&signal),
+            Role::Server => signal == Signal::INT,
+        }
+    }
+
+    fn grace(self) -> Duration {
+        match self {
+            Role::Work { grace } => grace,
+            Role::Server => LEFTOVER_GRACE,
+        }
+    }
+}
+
+/// A running program. Every method is safe to cancel.
+pub struct Supervisor {
+    /// The program's process, and its group.
+    pid: Pid,
+    role: Role,
+    /// `None` until the program has been reaped.
+    status: Option<ExitStatus>,
+    /// Notified when any child process ends or is suspended.
+    children: Signals,
+    signals: ProgramSignals,
+    terminal: Option<Terminal>,
+    watchdog: Option<Watchdog>,
+    was_asked_to_stop: bool,
+    group_has_sigterm: bool,
+    /// SIGTSTP was passed on, and this process follows when the program is suspended.
+    is_suspending: bool,
+    waits_for_terminal: bool,
+}
+
+impl Supervisor {
+    /// Starts the program.
+    ///
+    /// # Errors
+    /// It could not be started.
+    pub fn start(mut command: Command, role: Role) -> Result<Supervisor> {
+        let terminal = Terminal::open();
+        // Listen before the program starts, so that its end is not missed.
+        let children = signal(SignalKind::child())?;
+        let signals = ProgramSignals::listen()?;
+        // Adopt the program's orphans. If a container's first process reaps none, their group would never end.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
+        let watchdog = Watchdog::start(&mut command, role.grace());
+        if let Err(error) = &watchdog {
+            notice(&format!(
+                "warning: the program's children would survive a kill of this command, because its watchdog did not start: {error}"
+            ));
+            // Not in addition: the watchdog's SIGTERM would then end what the program starts in order to clean up.
+            // Commands run on the main thread.
+            keystead_platform::stop_with_this_thread(&mut command);
+        }
+        let watchdog = watchdog.ok();
+        let child = match command.process_group(0).spawn() {
+            Ok(child) => child,
+            Err(error) => {
+                if let Some(watchdog) = watchdog {
+                    watchdog.dismiss();
+                }
+                let message = format!("exec: {:?}: {error}", command.get_program());
+                return Err(CommandError::new(Exit::Error, message));
+            }
+        };
+        job_control::allow_background_output();
+        Ok(Supervisor {
+            pid: Pid::from_child(&child),
+            role,
+            status: None,
+            children,
+            signals,
+            terminal,
+            watchdog,
+            was_asked_to_stop: false,
+            group_has_sigterm: false,
+            is_suspending: false,
+            waits_for_terminal: false,
+        })
+    }
+
+    /// Waits until the program's own process has ended. Passes on all signals except the [`StopSignals`].
+    ///
+    /// # Errors
+    /// The system cannot tell how it ended.
+    pub async fn ended(&mut self) -> Result<ExitStatus> {
+        loop {
+            let reaped = self.reap();
+            if let Some(status) = self.status {
+                return Ok(status);
+            }
+            reaped?;
+            tokio::select! {
+                _ = self.children.recv() => {}
+                signal = self.signals.next() => self.pass_on(signal),
+                () = sleep(FOREGROUND_POLL_INTERVAL), if self.waits_for_terminal => self.lend_terminal(),
+            }
+        }
+    }
+
+    /// Waits until the program has ended, and passes all signals on. Then it stops the rest of the group.
+    ///
+    /// # Errors
+    /// The system cannot tell how it ended.
+    pub async fn finish(&mut self, signals: &mut StopSignals) -> Result<ExitStatus> {
+        let status = loop {
+            tokio::select! {
+                biased;
+                status = self.ended() => break status?,
+                signal = signals.next_signal() => self.ask_to_stop(signal),
+            }
+        };
+        self.stop_leftovers(signals).await;
+        self.leave();
+        Ok(status)
+    }
+
+    /// Sends a signal that asks the program to stop.
+    pub fn ask_to_stop(&mut self, signal: Signal) {
+        self.was_asked_to_stop = true;
+        self.send(signal);
+        // A suspended program would not react.
+        self.send_to_group(Signal::CONT);
+    }
+
+    /// Whether the program got such a signal.
+    pub fn was_asked_to_stop(&self) -> bool {
+        self.was_asked_to_stop
+    }
+
+    /// Asks the program to stop within a time that does not begin again if this process is killed.
+    pub(super) fn begin_grace(&mut self) {
+        self.ask_to_stop(Signal::TERM);
+        if let Some(watchdog) = &mut self.watchdog {
+            watchdog.withdraw_grace();
+        }
+    }
+
+    /// Kills the group.
+    pub(super) async fn kill(&mut self) {
+        self.send_to_group(Signal::KILL);
+        let _ = timeout(LINGER, self.group_ended()).await;
+        self.leave();
+    }
+
+    /// A script may end without stopping what it has started, and a server may crash and leave its workers.
+    async fn stop_leftovers(&mut self, signals: &mut StopSignals) {
+        let patience = match self.was_asked_to_stop {
+            true => Duration::ZERO,
+            false => LINGER,
+        };
+        if timeout(patience, self.group_ended()).await.is_ok() {
+            return;
+        }
+        if !self.group_has_sigterm {
+            self.send_to_group(Signal::TERM);
+            self.send_to_group(Signal::CONT);
+        }
+        // The sender of a stop signal has a time limit of its own.
+        if self.was_asked_to_stop {
+            tokio::select! {
+                () = self.group_ended() => return,
+                signal = signals.next_signal() => self.send_to_group(signal),
+            }
+        }
+        if timeout(LEFTOVER_GRACE, self.group_ended()).await.is_err() {
+            self.kill().await;
+        }
+    }
+
+    /// Waits until the group has no process that this one may signal.
+    async fn group_ended(&mut self) {
+        loop {
+            // An orphan stays in its group until it is reaped. An error means that there is no child.
+            let _ = self.reap();
+            if test_kill_process_group(self.pid).is_err() {
+                return;
+            }
+            sleep(GROUP_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Ends the supervision of a group that has ended.
+    fn leave(&mut self) {
+        if let Some(watchdog) = self.watchdog.take() {
+            watchdog.dismiss();
+        }
+        self.take_terminal();
+    }
+
+    /// Handles every child that has ended or was suspended: the first process of a container inherits all orphans.
+    fn reap(&mut self) -> io::Result<()> {
+        while let Some((pid, status)) = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED)? {
+            match (pid == self.pid, status.stopped()) {
+                (true, true) => self.follow_suspension(status),
+                (true, false) => self.status = Some(ExitStatus::from_raw(status.as_raw())),
+                // Once a process has been reaped, its id may belong to another one.
+                (false, false) => drop(self.watchdog.take_if(|it| it.pid() == pid)),
+                (false, true) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn pass_on(&mut self, signal: Signal) {
+        if signal == Signal::TSTP {
+            self.is_suspending = true;
+            self.send_to_group(signal);
+            // A program that is suspended already reports no further suspension.
+            if self.waits_for_terminal {
+                self.suspend(false);
+            }
+        } else if signal == Signal::TTIN {
+            // Another command of this pipeline, such as a pager, reads the terminal.
+            self.take_terminal();
+        } else {
+            self.send(signal);
+        }
+    }
+
+    fn follow_suspension(&mut self, status: WaitStatus) {
+        let terminal = self.terminal.as_ref();
+        let has_terminal = terminal.is_some_and(|terminal| terminal.is_with(self.pid));
+        if let Some(libc::SIGTTIN | libc::SIGTTOU) = status.stopping_signal() {
+            self.lend_terminal();
+        } else if self.is_suspending || has_terminal {
+            // Ctrl-Z has reached only the group that had the terminal.
+            self.suspend(has_terminal);
+        }
+    }
+
+    fn suspend(&mut self, whole_job: bool) {
+        self.is_suspending = false;
+        // Nothing renews the lease meanwhile, so no process of the group may run.
+        self.send_to_group(Signal::STOP);
+        self.take_terminal();
+        job_control::suspend(whole_job);
+        self.send_to_group(Signal::CONT);
+    }
+
+    fn lend_terminal(&mut self) {
+        let Some(terminal) = &self.terminal else {
+            return;
+        };
+        let is_lent = terminal.lend_to(self.pid);
+        if is_lent {
+            self.send_to_group(Signal::CONT);
+        } else if !self.waits_for_terminal {
+            notice("the program waits for the terminal; bring this command to the foreground");
+        }
+        self.waits_for_terminal = !is_lent;
+    }
+
+    fn take_terminal(&self) {
+        if let Some(terminal) = &self.terminal {
+            terminal.take_from(self.pid);
+        }
+    }
+
+    fn send(&mut self, signal: Signal) {
+        if self.role.is_for_group(signal) {
+            self.send_to_group(signal);
+        } else if self.status.is_none() {
+            // This fails if the program has changed its user.
+            let _ = kill_process(self.pid, signal);
+        }
+    }
+
+    /// The group keeps its id while it has a member.
+    fn send_to_group(&mut self, signal: Signal) {
+        self.group_has_sigterm |= signal == Signal::TERM;
+        // This fails if the group is empty.
+        let _ = kill_process_group(self.pid, signal);
+    }
+}

@@ -1,0 +1,133 @@
+//! Stops a program's process group if its command is killed. The watchdog is a second process of this binary. It reads
+//! a pipe that only the command keeps open, so the end of the pipe is the end of the command. The pipe carries the
+//! id of the group, and a further byte once the group's time to stop has begun.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitCode, Stdio};
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+
+/// The name under which this binary is a watchdog. `pkill -f keystead` must not match it.
+pub const NAME: &str = "program-watchdog";
+
+/// How often to look whether a process group has ended. No signal reports that.
+pub(super) const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A running watchdog. Dropping it without [`Watchdog::dismiss`] makes it stop the group.
+pub(super) struct Watchdog(Child);
+
+impl Watchdog {
+    /// Starts a watchdog that gives the group of `program` SIGTERM, and SIGKILL after `grace`. Drop `program` once it has
+    /// started, because it keeps the pipe open.
+    ///
+    /// # Errors
+    /// This binary could not be found or started.
+    pub(super) fn start(program: &mut Command, grace: Duration) -> io::Result<Watchdog> {
+        // Linux's link still works if an upgrade has replaced the file while the command waited for its lock.
+        let binary = match cfg!(target_os = "linux") {
+            true => PathBuf::from("/proc/self/exe"),
+            false => std::env::current_exe()?,
+        };
+        let child = Command::new(binary)
+            .arg0(NAME)
+            .arg(grace.as_millis().to_string())
+            // A SIGKILL for the command's group must not reach it.
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
+        let pipe = child.stdin.as_ref().expect("the input is piped");
+        let pipe = pipe.as_fd().try_clone_to_owned()?;
+        // The program reports its group itself, so that it never runs unwatched.
+        let report_group = move || {
+            rustix::io::write(&pipe, &getpid().as_raw_pid().to_ne_bytes())?;
+            Ok(())
+        };
+        // SAFETY: between fork and exec, `report_group` makes two system calls. It allocates nothing and takes no lock.
+        unsafe { program.pre_exec(report_group) };
+        Ok(Watchdog(child))
+    }
+
+    pub(super) fn pid(&self) -> Pid {
+        Pid::from_child(&self.0)
+    }
+
+    /// Tells it that the group's time to stop has begun, so that it grants no more.
+    pub(super) fn withdraw_grace(&mut self) {
+        if let Some(pipe) = &mut self.0.stdin {
+            // This fails only if the watchdog was killed.
+            let _ = pipe.write_all(b"!");
+        }
+    }
+
+    /// Ends it without any effect on the group.
+    pub(super) fn dismiss(mut self) {
+        if self.0.kill().is_ok() {
+            let _ = self.0.wait();
+        }
+    }
+}
+
+/// Runs the watchdog with the arguments of [`Watchdog::start`].
+pub fn main(args: &[OsString]) -> ExitCode {
+    let Some(grace) = parse_grace(args) else {
+        return ExitCode::FAILURE;
+    };
+    // systemd sends its signal to all processes of a service, and the command may still be killed afterwards.
+    for signal in [SIGHUP, SIGINT, SIGTERM] {
+        let _ = signal_hook::flag::register(signal, Arc::default());
+    }
+    let Some(group) = read_group() else {
+        return ExitCode::FAILURE;
+    };
+    let withdrawals = io::stdin().read_to_end(&mut Vec::new());
+    if matches!(withdrawals, Ok(0)) {
+        let began = Instant::now();
+        let _readers = [libc::STDOUT_FILENO, libc::STDERR_FILENO].map(|fd| keep_open(group, fd));
+        let _ = kill_process_group(group, Signal::TERM);
+        let _ = kill_process_group(group, Signal::CONT);
+        while began.elapsed() < grace && test_kill_process_group(group).is_ok() {
+            sleep(GROUP_POLL_INTERVAL);
+        }
+    }
+    let _ = kill_process_group(group, Signal::KILL);
+    ExitCode::SUCCESS
+}
+
+/// Opens the reading end of an output of the program, if that is a pipe and the system has `/proc`. Its reader may have
+/// died with the command, and SIGPIPE would then end the program at its first message, before it has cleaned up.
+fn keep_open(program: Pid, fd: i32) -> Option<File> {
+    let path = PathBuf::from(format!("/proc/{}/fd/{fd}", program.as_raw_pid()));
+    path.metadata().ok().filter(|it| it.file_type().is_fifo())?;
+    let mut options = File::options();
+    options
+        .read(true)
+        .custom_flags(libc::O_NONBLOCK)
+        .open(path)
+        .ok()
+}
+
+fn parse_grace(args: &[OsString]) -> Option<Duration> {
+    let millis = args.first()?.to_str()?.parse().ok()?;
+    Some(Duration::from_millis(millis))
+}
+
+/// `None` if the command has ended before its program began.
+fn read_group() -> Option<Pid> {
+    let mut id = [0; 4];
+    io::stdin().read_exact(&mut id).ok()?;
+    // The group 1 would mean all processes.
+    let id = Some(i32::from_ne_bytes(id)).filter(|&id| id > 1)?;
+    Pid::from_raw(id)
+}
