@@ -75,6 +75,30 @@ scenario("a lock changes hands", {}, async (visit) => {
   assert.equal(await row(first).count(), 0);
 });
 
+scenario("Release tells a holder, and one that does not listen keeps the lock for its time", {}, async (visit) => {
+  const { cluster } = visit;
+  const page = await visit.open("locks");
+  const row = (/** @type {Program} */ { child }) => page.getByRole("row").filter({ hasText: `pid ${child.pid}` });
+  const first = cluster.command("lock", TTL, "report");
+  await shows(row(first), "Holder");
+  const lease = await cluster.grant();
+  await cluster.ensure("put", `report/${BigInt(`0x${lease}`).toString(16)}`, "", `--lease=${lease}`);
+  const unnamed = page.getByRole("row").filter({ hasText: "Unnamed client" });
+  await shows(unnamed, "Waiting");
+
+  await allowChanges(page);
+  await press(page, "Release");
+  await confirm(page, "Tell the holder");
+  await shows(unnamed, "Holder");
+
+  await press(page, "Release");
+  await page.getByLabel("Seconds to let go").fill("600");
+  await shows(page.getByRole("dialog"), "needs up to 1 h");
+  await confirm(page, "Tell the holder");
+  await shows(unnamed, "Letting go");
+  assert.match(await cluster.insist("lock", "--list"), /^report, releasing/);
+});
+
 scenario("a key blocks a lock, and Remove spares a client that got it meanwhile", { inShortRun: 1 }, async (visit) => {
   const { cluster } = visit;
   const lease = await cluster.grant();

@@ -15,14 +15,18 @@ use crate::refusal::Refusal;
 /// The path of a member's status.
 pub(crate) const STATUS: &str = "/v3/maintenance/status";
 
-/// The only method that can change the cluster. The page makes all its changes conditional.
+/// The only method that can change keys. The page makes all its changes conditional.
 const TXN: &str = "/etcdserverpb.KV/Txn";
+
+/// The release of a lock needs a lease.
+const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 
 /// The path in the gateway, and the gRPC method. Nothing else is passed on.
 #[rustfmt::skip]
 const CALLS: &[(&str, &str)] = &[
     ("/v3/kv/range",            "/etcdserverpb.KV/Range"),
     ("/v3/kv/txn",              TXN),
+    ("/v3/lease/grant",         GRANT),
     ("/v3/lease/leases",        "/etcdserverpb.Lease/LeaseLeases"),
     ("/v3/lease/timetolive",    "/etcdserverpb.Lease/LeaseTimeToLive"),
     ("/v3/cluster/member/list", "/etcdserverpb.Cluster/MemberList"),
@@ -49,8 +53,10 @@ impl Call {
         let (_, method) = *listed.ok_or_else(Refusal::not_served)?;
         let request = read::message(&descriptor(method).input(), json).map_err(Refusal::invalid)?;
         // This judges the same bytes that the cluster gets.
-        let changes = method == TXN
-            && !only_reads(&TxnRequest::decode(request.clone()).map_err(Refusal::invalid)?);
+        let changes = match method {
+            TXN => !only_reads(&TxnRequest::decode(request.clone()).map_err(Refusal::invalid)?),
+            method => method == GRANT,
+        };
         if changes && !allows_changes {
             let message = "keystead ui changes nothing unless it is started with --allow-changes";
             return Err(Refusal::new(Code::PermissionDenied, message));
@@ -109,12 +115,16 @@ mod tests {
     #[test]
     fn a_change_is_refused_wherever_a_request_has_it() {
         let nested = r#"{"success":[{"request_txn":{"failure":[{"requestDeleteRange":{}}]}}]}"#;
-        for json in [
-            r#"{"success":[{"request_put":{}}]}"#,
-            r#"{"failure":[{"request_range":{}},{"requestPut":{}}]}"#,
-            nested,
+        for (path, json) in [
+            ("/v3/kv/txn", r#"{"success":[{"request_put":{}}]}"#),
+            (
+                "/v3/kv/txn",
+                r#"{"failure":[{"request_range":{}},{"requestPut":{}}]}"#,
+            ),
+            ("/v3/kv/txn", nested),
+            ("/v3/lease/grant", r#"{"TTL":5}"#),
         ] {
-            let call = |allowed| Call::new("/v3/kv/txn", json.as_bytes(), allowed);
+            let call = |allowed| Call::new(path, json.as_bytes(), allowed);
             let refusal = |allowed| call(allowed).err().map(|it| it.code);
             assert_eq!(refusal(false), Some(Code::PermissionDenied), "{json}");
             assert_eq!(refusal(true), None, "{json}");

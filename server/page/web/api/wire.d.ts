@@ -54,6 +54,7 @@ export interface Answers {
     succeeded?: boolean;
     responses?: { response_range?: RangeResponse }[];
   };
+  "lease/grant": { TTL: string };
   "lease/leases": { leases?: { ID: string }[] };
   "lease/timetolive": { TTL?: string; grantedTTL?: string; keys?: string[] };
   "cluster/member/list": {

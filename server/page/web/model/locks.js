@@ -6,6 +6,7 @@ import { printable } from "../formats/bytes.js";
 import { parseObject } from "../formats/json.js";
 import { hexId } from "../formats/units.js";
 import { groupBy } from "./group.js";
+import { isHandoverLease } from "./handover.js";
 import { decodeProcess } from "./process.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
@@ -43,13 +44,14 @@ const GO_READER_OR_WRITER = /\/(read|write)\/\d+$/;
 
 /** @type {Kind<Contender>} */
 export const CONTENDERS = {
-  mayBe: (key, lease) => lease !== 0n && (isNamedByLease(key, lease) || GO_READER_OR_WRITER.test(key)),
+  mayBe: (key, lease) =>
+    lease !== 0n && (isNamedByLease(key, lease) || isHandoverLease(lease) || GO_READER_OR_WRITER.test(key)),
   decode(entry) {
     const fields = parseObject(entry.value);
     const process = decodeProcess(fields);
-    const told = isNamedByLease(entry.key, entry.lease)
-      ? process && (fields?.string("sharing") ?? fields?.object("sharing")?.number("permits"))
-      : GO_READER_OR_WRITER.exec(entry.key)?.[1];
+    const told = process
+      ? (fields?.string("sharing") ?? fields?.object("sharing")?.number("permits"))
+      : !isNamedByLease(entry.key, entry.lease) && GO_READER_OR_WRITER.exec(entry.key)?.[1];
     const sharing = told === "read" || told === "write" || typeof told === "number" ? told : "exclusive";
     const queue = entry.key.slice(0, entry.key.lastIndexOf("/"));
     const part = sharing === "read" || sharing === "write" ? `/${sharing}` : "";

@@ -4,6 +4,7 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { bytesParameter } from "../dom/route.js";
 import { printable } from "../formats/bytes.js";
+import { isHandoverLease } from "../model/handover.js";
 import { CONTENDERS, lockOf, oldestKeysSource, queuesOf } from "../model/locks.js";
 import { mirrorSource } from "../model/mirror.js";
 import { changeButton, changesAllowed } from "../widgets/changes.js";
@@ -13,6 +14,7 @@ import { firstOf, mirrored, SHOWN } from "../widgets/mirrored.js";
 import { badge, empty, loaded, notice } from "../widgets/notice.js";
 import { table } from "../widgets/table.js";
 import { confirmKeyDeletion } from "./keys/deletion.js";
+import { confirmRelease } from "./release.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Access } from "../model/access.js" */
@@ -72,7 +74,10 @@ function card({ name, type, holders, waiters, obstacles }) {
       table(`Queue of ${title}`, shown, ({ entry }) => entry.key, [
         {
           title: "Place",
-          cell: ({ place }) => (place ? h("span.muted", `Waiting, no. ${place}`) : badge("good", holds)),
+          cell: ({ place, entry }) => {
+            if (place) return h("span.muted", `Waiting, no. ${place}`);
+            return isHandoverLease(entry.lease) ? badge("warning", "Letting go") : badge("good", holds);
+          },
         },
         { title: "Client", cell: client },
         { title: "Asked", cell: ({ process }) => relativeTime(process?.sinceSecs) },
@@ -103,11 +108,13 @@ function client({ process, proposal, sharing }) {
  * @param {KeyValue[]} blockers None for a holder.
  */
 function removeButton(entry, blockers) {
-  const waits = blockers.length > 0;
-  const effect = waits
-    ? "The client loses its place in the queue."
-    : "The next client gets its turn at once. The holder may go on working until it notices.";
-  return changeButton(waits ? "Remove" : "Release", () => confirmKeyDeletion(entry, effect, blockers), {
-    isDangerous: true,
-  });
+  const options = { isDangerous: true };
+  if (blockers.length === 0 && !isHandoverLease(entry.lease)) {
+    return changeButton("Release", () => confirmRelease(entry), options);
+  }
+  const effect =
+    blockers.length > 0
+      ? "The client loses its place in the queue."
+      : "The next client gets its turn at once, although the holder may still be working.";
+  return changeButton("Remove", () => confirmKeyDeletion(entry, effect, blockers), options);
 }
