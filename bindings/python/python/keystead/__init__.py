@@ -55,8 +55,9 @@ from ._errors import (
     Unavailable,
     Unimplemented,
 )
+from ._guard import AsyncGuard, Guard
 from ._job import JobRun
-from ._lock import AsyncGuard, AsyncLock, Guard, Lock
+from ._lock import AsyncLock, Lock
 from ._modes import Opening
 from ._native import (
     Compare,

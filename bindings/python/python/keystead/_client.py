@@ -16,9 +16,10 @@ from ._check import Check, native_options
 from ._election import AsyncElection, Election
 from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
+from ._guard import Guard
 from ._job import AsyncJob, Job
 from ._kv import KvVerbs
-from ._lock import AsyncLock, Guard, Lock
+from ._lock import AsyncLock, Lock
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._native import Header, KeyValue
 from ._operate import (

@@ -7,8 +7,9 @@ from typing import Any, Literal, Self, TypeVar
 from ._cache import AsyncCache, Cache
 from ._check import Check
 from ._election import AsyncElection, Election
+from ._guard import AsyncGuard, Guard
 from ._job import AsyncJob, Job
-from ._lock import AsyncGuard, AsyncLock, Guard, Lock
+from ._lock import AsyncLock, Lock
 from ._modes import Opening
 from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
 from ._operate import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Self
 
 from ._claims import Demand
-from ._lock import Taking, _AsyncGuard, _BlockingGuard
+from ._guard import Taking, _AsyncGuard, _BlockingGuard
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._native import KeyValue
 from ._values import Data, LeaderEvent, Length

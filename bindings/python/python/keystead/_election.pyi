@@ -3,7 +3,7 @@
 from collections.abc import Coroutine
 from typing import Any, Self
 
-from ._lock import _AsyncGuard, _BlockingGuard
+from ._guard import _AsyncGuard, _BlockingGuard
 from ._modes import Opening
 from ._native import KeyValue
 from ._values import Data, LeaderEvent, Length

@@ -7,7 +7,7 @@ import sys
 from typing import Any
 
 from ._claims import Demand
-from ._lock import AsyncGuard, Guard, Taking
+from ._guard import AsyncGuard, Guard, Taking
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._values import Data, Length
 

@@ -3,7 +3,7 @@
 from collections.abc import Coroutine
 from typing import Any
 
-from ._lock import AsyncGuard, Guard
+from ._guard import AsyncGuard, Guard
 from ._modes import Opening
 from ._values import Data, Length
 
