@@ -62,6 +62,16 @@ impl<T: Send + 'static> Call<T> {
         Call::new(prepared.into_work().map_ok(|value| convert(restore(value))))
     }
 
+    /// Starts the call now, and returns a call that waits for its result. Cancelling or dropping that one does not cancel this one.
+    pub fn detach(self) -> Call<T> {
+        let (sender, result) = oneshot::channel();
+        // The receiver is gone if no code waits for the result.
+        match self.start(move |result| drop(sender.send(result))) {
+            Ok(_) => Call::new(async { result.await.unwrap_or_else(|_| Err(Error::closed())) }),
+            Err(error) => Call::failed(error),
+        }
+    }
+
     /// The same call with a time limit: after `limit` it is cancelled and fails with the error that `late` returns.
     pub(crate) fn within(
         self,

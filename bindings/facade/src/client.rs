@@ -13,7 +13,7 @@ use keystead_client::{CallOptions, ConnectOptions};
 use crate::blocking::BlockingRuntime;
 use crate::call::Call;
 use crate::error::{Error, Result};
-use crate::fork::{OnePerProcess, ProcessLocal};
+use crate::fork::{self, OnePerProcess, ProcessLocal};
 use crate::runtime;
 
 /// How long `close` waits while leases are revoked.
@@ -227,6 +227,15 @@ impl Origin {
         runtime::current()?.remember(&cached);
         self.cached.store(Some(cached));
         Ok(())
+    }
+}
+
+impl Drop for Origin {
+    fn drop(&mut self) {
+        // The runtime, which revokes the client's leases, has only a weak reference.
+        if fork::keeps_values() {
+            std::mem::forget(self.cached.swap(None));
+        }
     }
 }
 

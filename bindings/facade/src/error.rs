@@ -79,6 +79,11 @@ impl Error {
         Error::local(ErrorKind::InvalidArgument, INVALID_ARGUMENT, message)
     }
 
+    /// The call was given up, because it waited for its own caller.
+    pub fn deadlock(message: impl Into<String>) -> Error {
+        Error::local(ErrorKind::FailedPrecondition, FAILED_PRECONDITION, message)
+    }
+
     /// Something on this machine is missing or failed.
     pub(crate) fn file(message: impl Into<String>) -> Error {
         Error::local(ErrorKind::File, FAILED_PRECONDITION, message)

@@ -3,13 +3,14 @@
 //! So a child must never use or even drop an object of the parent's runtime. [`ProcessLocal`] enforces this.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Once, OnceLock};
 
 use arc_swap::ArcSwapOption;
 
 use crate::platform;
 
 static GENERATION: AtomicU64 = AtomicU64::new(0);
+static KEEPS_VALUES: OnceLock<fn() -> bool> = OnceLock::new();
 
 extern "C" fn in_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
@@ -24,6 +25,16 @@ pub fn generation() -> u64 {
         unsafe { platform::in_forked_child(in_child) };
     });
     GENERATION.load(Ordering::Relaxed)
+}
+
+/// Keeps the value of a [`ProcessLocal`] that is dropped while `exiting` returns true. This is for a language that frees its objects just
+/// before it shuts the runtime down. Later calls do nothing.
+pub fn keep_values_while(exiting: fn() -> bool) {
+    KEEPS_VALUES.get_or_init(|| exiting);
+}
+
+pub(crate) fn keeps_values() -> bool {
+    KEEPS_VALUES.get().is_some_and(|exiting| exiting())
 }
 
 /// A value that only the process that created it may use. In a forked child it is neither accessible nor dropped.
@@ -63,7 +74,7 @@ impl<T> ProcessLocal<T> {
 
 impl<T> Drop for ProcessLocal<T> {
     fn drop(&mut self) {
-        if !self.is_here() && !failpoint!(DropInChild) {
+        if (!self.is_here() && !failpoint!(DropInChild)) || keeps_values() {
             std::mem::forget(self.value.take());
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
 use keystead_client::{Loss, SessionState};
+use tokio::sync::watch;
 
 use crate::call::Call;
 use crate::client::Client;
@@ -19,7 +20,12 @@ use crate::fork::ProcessLocal;
 pub struct JobRun {
     /// Keeps the client alive, which keeps the run alive.
     _client: Client,
-    inner: Arc<ProcessLocal<client::JobRun>>,
+    inner: Arc<ProcessLocal<Run>>,
+}
+
+struct Run {
+    run: client::JobRun,
+    closed: watch::Sender<bool>,
 }
 
 impl Client {
@@ -31,7 +37,10 @@ impl Client {
             let job = if retry { job.with_retry() } else { job };
             Ok(job.start().await?.map(|run| JobRun {
                 _client: this,
-                inner: Arc::new(ProcessLocal::new(run)),
+                inner: Arc::new(ProcessLocal::new(Run {
+                    run,
+                    closed: watch::Sender::new(false),
+                })),
             }))
         })
     }
@@ -41,7 +50,7 @@ impl JobRun {
     /// Whether this process still has the job to itself, judged by the local clock. Sends nothing.
     pub fn state(&self) -> SessionState {
         let forked = SessionState::Lost(Loss::Forked);
-        self.inner.get().map_or(forked, client::JobRun::state)
+        self.inner.get().map_or(forked, |it| it.run.state())
     }
 
     /// Waits until the run is lost or finished. See [`client::JobRun::lost`].
@@ -51,9 +60,13 @@ impl JobRun {
     pub fn lost(&self, limit: Option<Duration>) -> Call<Loss> {
         let this = self.clone();
         Call::new(async move {
-            Ok(match this.inner.get() {
-                Some(run) => run.lost().await,
-                None => Loss::Forked,
+            let Some(Run { run, closed }) = this.inner.get() else {
+                return Ok(Loss::Forked);
+            };
+            let mut closed = closed.subscribe();
+            Ok(tokio::select! {
+                loss = run.lost() => loss,
+                _ = closed.wait_for(|&closed| closed) => Loss::Revoked,
             })
         })
         .within(limit, |limit| {
@@ -61,11 +74,18 @@ impl JobRun {
         })
     }
 
+    /// Ends the calls of [`JobRun::lost`], which would keep the run alive. Call it before dropping the last clone.
+    pub fn close(&self) {
+        if let Some(run) = self.inner.get() {
+            run.closed.send_replace(true);
+        }
+    }
+
     /// Records the exit code, 0 for success, and the end of the output.
     pub fn finish(&self, exit_code: i32, output: Bytes) -> Call<()> {
         let this = self.clone();
         Call::new(async move {
-            let run = this.inner.get().ok_or_else(Error::forked)?;
+            let Run { run, .. } = this.inner.get().ok_or_else(Error::forked)?;
             Ok(run.finish(exit_code, output).await?)
         })
     }

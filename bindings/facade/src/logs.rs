@@ -118,6 +118,11 @@ pub fn end() {
     });
 }
 
+/// Logs a warning of a binding.
+pub fn warn(message: &str) {
+    tracing::warn!("{message}");
+}
+
 fn put(record: LogRecord) {
     WAITING.with(|waiting| {
         let mut queue = waiting.queue.lock();

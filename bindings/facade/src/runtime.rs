@@ -278,6 +278,19 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
     spawned.map(drop).map_err(|error| Error::no_runtime(&error))
 }
 
+/// Calls `step` after each `pause` until it returns false or the runtime ends. It runs on the I/O thread and must not block.
+pub fn repeat(pause: Duration, mut step: impl FnMut() -> bool + Send + 'static) {
+    let Ok(inbox) = current() else { return };
+    inbox.tokio.spawn(async move {
+        loop {
+            tokio::time::sleep(pause).await;
+            if !step() {
+                return;
+            }
+        }
+    });
+}
+
 /// Runs the I/O thread.
 fn run(tokio: Tokio, resident: Resident) {
     tokio.block_on(async { revoke_leases(resident.await).await });
