@@ -111,6 +111,9 @@ def _is_public(owner: str, function: Function) -> bool:
 def _method(function: Function, of_asyncio: bool) -> str:
     decorators = [ast.unparse(decorator) for decorator in function.decorator_list]
     result = ast.unparse(function.returns or ast.Constant(None))
+    # `rescued` supplies the argument `taken`, and is otherwise invisible.
+    decorators = [decorator for decorator in decorators if not decorator.startswith("rescued(")]
+    arguments = ast.unparse(function.args).replace(", taken: list[Any]", "")
     if "awaited" in decorators:
         decorators.remove("awaited")
         result = f"Returns[{result}]"
@@ -119,7 +122,7 @@ def _method(function: Function, of_asyncio: bool) -> str:
     result = re.sub(r"^Returns\[(.*)\]$", r"Coroutine[Any, Any, \1]" if of_asyncio else r"\1", result)
     result = re.sub(r"^Opens\[(.*)\]$", r"Opening[\1]" if of_asyncio else r"\1", result)
     head = "".join(f"@{decorator}\n" for decorator in decorators) + "async " * is_async
-    return f"{head}def {function.name}({ast.unparse(function.args)}) -> {result}: ..."
+    return f"{head}def {function.name}({arguments}) -> {result}: ..."
 
 
 def _twin(package: Package, word: str) -> str:

@@ -50,7 +50,7 @@ async def locked(name: str) -> AsyncIterator[keystead.AsyncGuard]:
     try:
         async with client.lock(f"locks/{name}", timeout="30s") as guard:
             yield guard
-    except keystead.LockTimeout as error:
+    except (keystead.LockTimeout, keystead.Unavailable) as error:
         raise HTTPException(503, str(error)) from error
 
 

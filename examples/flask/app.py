@@ -29,5 +29,6 @@ def addresses() -> list[str]:
 
 
 @app.errorhandler(keystead.LockTimeout)
-def busy(error: keystead.LockTimeout) -> tuple[str, int]:
+@app.errorhandler(keystead.Unavailable)
+def try_later(error: keystead.KeysteadError) -> tuple[str, int]:
     return str(error), 503

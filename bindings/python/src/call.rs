@@ -36,6 +36,8 @@ pub(crate) trait Prepared: Send {
         completions: &Arc<Completions<Settled>>,
         token: u64,
     ) -> facade::Result<facade::Op>;
+
+    fn detach(self: Box<Self>) -> Call;
 }
 
 impl<T: Answer> Prepared for facade::Call<T> {
@@ -43,7 +45,8 @@ impl<T: Answer> Prepared for facade::Call<T> {
         let mut raised = None;
         let result = py.detach(|| {
             (*self).wait(None, || {
-                raised = Python::attach(|py| py.check_signals()).err();
+                // A daemon thread may still wait while the interpreter exits.
+                raised = Python::try_attach(|py| py.check_signals().err()).flatten();
                 raised.is_some()
             })
         });
@@ -61,6 +64,10 @@ impl<T: Answer> Prepared for facade::Call<T> {
         (*self).submit(completions, move |result| {
             (token, Box::new(move |py| convert(py, result)))
         })
+    }
+
+    fn detach(self: Box<Self>) -> Call {
+        facade::Call::detach(*self).into()
     }
 }
 
@@ -83,5 +90,10 @@ impl Call {
     /// Runs the call and blocks until it has ended. Releases the GIL meanwhile, so other threads run, and signals can interrupt it.
     fn wait(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.take()?.wait(py)
+    }
+
+    /// Starts the call, which nothing can cancel then. Returns a call that waits for its result.
+    fn detach(&self) -> PyResult<Call> {
+        Ok(self.take()?.detach())
     }
 }

@@ -11,6 +11,7 @@ use crate::args::{Data, Length, refused};
 use crate::call::Call;
 use crate::client::Client;
 use crate::lock::name;
+use crate::session::state;
 
 /// A run of a job.
 #[pyclass(frozen, module = "keystead._native")]
@@ -32,6 +33,15 @@ impl Client {
 
 #[pymethods]
 impl JobRun {
+    #[getter]
+    fn state(&self) -> (&'static str, Option<&'static str>) {
+        state(self.0.state())
+    }
+
+    fn lost(&self) -> Call {
+        self.0.lost(None).into()
+    }
+
     fn finish(&self, exit_code: i32, output: Data) -> Call {
         self.0.finish(exit_code, output.0).into()
     }

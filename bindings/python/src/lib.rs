@@ -14,6 +14,7 @@ mod client;
 mod cluster;
 mod election;
 mod errors;
+mod exit;
 mod forwarded;
 mod job;
 mod kv;
@@ -26,6 +27,7 @@ mod notices;
 mod recipes;
 mod records;
 mod registry;
+mod rescued;
 mod server;
 mod session;
 mod stm;
@@ -64,6 +66,8 @@ mod _native {
     use super::records::{DeleteResult, Header, KeyValue, PutResult, RangeResult, TxnResult};
     #[pymodule_export]
     use super::registry::{Registration, Resolver};
+    #[pymodule_export]
+    use super::rescued::Rescued;
     #[pymodule_export]
     use super::server::Launcher;
     #[pymodule_export]
@@ -115,10 +119,10 @@ mod _native {
         keystead_facade::logs::end();
     }
 
-    /// Shuts the runtime down: running calls fail, and leases are revoked. Called once, before the interpreter exits.
+    /// Makes the runtime revoke its leases and shut down when the interpreter has exited.
     #[pyfunction]
-    fn shut_down(py: Python<'_>) {
-        py.detach(keystead_facade::runtime::shut_down);
+    fn shut_down_at_exit() {
+        super::exit::prepare();
     }
 
     /// Converts any accepted form of a duration to seconds.

@@ -126,6 +126,10 @@ impl Guard {
     fn release(&self) -> Call {
         self.0.release().into()
     }
+
+    fn release_in_background(&self) {
+        self.0.release_in_background();
+    }
 }
 
 answers! {

@@ -82,6 +82,32 @@ def test_a_timeout_cancels_a_wait_but_no_release(green):
     assert told == ["free"]
 
 
+def test_a_green_thread_neither_leaves_its_lock_nor_frees_that_of_another(green):
+    told = green("""
+        lock = client.lock("x")
+
+        def hold():
+            with lock:
+                green.sleep(0)
+
+        def stray():
+            try:
+                lock.release()
+            except RuntimeError:
+                return "refused"
+
+        for turns in range(40):
+            thread = green.spawn(hold)
+            for _ in range(turns):
+                green.sleep(0.0001)
+            thread.kill()
+            until(lambda: not client.locks())
+        with lock:
+            print(result(green.spawn(stray)))
+        """)
+    assert told == ["refused"]
+
+
 def test_records_are_logged_while_green_threads_run(green):
     told = green("""
         import logging

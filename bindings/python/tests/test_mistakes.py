@@ -151,3 +151,24 @@ def test_the_thread_of_a_pool_may_wait_for_its_earlier_job(other):
         assert pool.submit(lock.acquire).result()
     releasing.join()
     lock.release()
+
+
+@pytest.mark.parametrize("name", ["lock", "write", "campaign"])
+async def test_a_blocking_call_for_the_lock_of_another_task_raises_deadlock(other, name):
+    async def view():
+        with TAKE[name](other):
+            await asyncio.sleep(0)
+
+    first, second = await asyncio.gather(view(), view(), return_exceptions=True)
+    assert first is None and isinstance(second, keystead.Deadlock) and "another task" in str(second)
+    async with TAKE[name](other.aio):
+        with pytest.raises(keystead.Deadlock):
+            await asyncio.create_task(view())
+
+
+async def test_a_blocking_call_that_has_to_wait_on_an_event_loop_warns(other):
+    guard = await asyncio.to_thread(other.lock("x").lock)
+    releasing = release_when_awaited(other, guard.unlock)
+    with pytest.warns(RuntimeWarning, match="blocks the event loop") as warned, other.lock("x"), other.lock("free"):
+        releasing.join()
+    assert len(lines(warned)) == 1

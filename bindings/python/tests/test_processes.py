@@ -359,6 +359,8 @@ def test_locks_and_sessions_are_released_at_exit(keystead_member, prefix):
         client = keystead.Client(sys.argv[1], namespace=sys.argv[2])
         guard = client.lock("x", ttl="10m").lock()
         registration = client.register("svc", "10.0.0.1:80", ttl="10m")
+        session = client.session("10m")
+        session.put("worker", "here")
         """,
         keystead_member.url,
         prefix,
@@ -367,7 +369,45 @@ def test_locks_and_sessions_are_released_at_exit(keystead_member, prefix):
 
     with keystead.Client(keystead_member.url, namespace=prefix) as client:
         client.lock("x").lock(timeout=60).unlock()
-        assert client.get("svc/10.0.0.1:80") is None
+        assert client.get("svc/10.0.0.1:80") is None and client.get("worker") is None
+
+
+@pytest.mark.parametrize("end", ["pass", "raise KeyboardInterrupt"])
+def test_exit_handlers_and_daemon_threads_keep_their_locks(keystead_member, prefix, end):
+    program = f"""
+        import atexit, sys, threading
+
+        def goodbye():
+            print(client.put("goodbye", "") and client.try_lock("x"), flush=True)
+
+        atexit.register(goodbye)
+        import keystead
+        client, holding = keystead.Client(sys.argv[1], namespace=sys.argv[2]), threading.Event()
+
+        def work():
+            with client.lock("x", ttl="10m") as guard:
+                holding.set()
+                while True:
+                    guard.put("k", "v")
+
+        def churn():
+            guard = client.lock("y", ttl="10m").lock()
+            guard.unlock()
+            while True:
+                # The interpreter is likely to stop this thread in Python code that native code has called.
+                guard.__enter__()
+
+        for target in [work, churn, lambda: client.session("10m").lost()]:
+            threading.Thread(target=target, daemon=True).start()
+        holding.wait()
+        sys.excepthook = lambda *_: None
+        {end}
+        """
+    command = [sys.executable, "-c", textwrap.dedent(program), keystead_member.url, prefix]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=100)
+    assert (done.stdout, done.stderr, done.returncode) == ("None\n", "", 0 if end == "pass" else -signal.SIGINT)
+    with keystead.Client(keystead_member.url, namespace=prefix) as client:
+        assert client.locks() == []
 
 
 @pytest.mark.parametrize(

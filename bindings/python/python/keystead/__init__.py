@@ -135,10 +135,9 @@ from ._values import (
 )
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
-# Shut down the I/O thread before the interpreter exits. `atexit` runs the last registered function first, so the log
-# thread ends last and passes on what the shutdown logs.
+_native.shut_down_at_exit()
+# The log thread must end while the interpreter still runs.
 _atexit.register(_log.end)
-_atexit.register(_native.shut_down)
 
 
 def set_io_threads(threads: int) -> None:

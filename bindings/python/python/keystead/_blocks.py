@@ -9,9 +9,12 @@ import dis
 import inspect
 import sys
 import threading
-from collections.abc import Iterator
+import warnings
+import weakref
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from types import CodeType, FrameType
-from typing import Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 _T = TypeVar("_T")
 _ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -25,20 +28,44 @@ class Place(NamedTuple):
     line: int
     module: str
 
+    def warn(self, text: str) -> None:
+        """Issues a `RuntimeWarning` for this line. By default Python shows each one once."""
+        registry = getattr(sys.modules.get(self.module), "__dict__", {}).setdefault("__warningregistry__", {})
+        warnings.warn_explicit(text, RuntimeWarning, *self, registry)
+
+
+def runner() -> Any:
+    """The task, green thread or thread that runs the caller."""
+    if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
+        return task
+    if (current := getattr(sys.modules.get("greenlet"), "getcurrent", None)) and current().parent is not None:
+        return current()
+    return threading.current_thread()
+
 
 class Site:
     """Where the program calls the client right now."""
 
-    __slots__ = ("_calls", "place", "runner")
+    __slots__ = ("_calls", "place", "runner", "scheduler")
 
     def __init__(self) -> None:
         frames = list(_frames())
         # The functions that are running, innermost first, each with the offset of its current instruction.
         self._calls = {(id(frame), id(frame.f_code)): (frame.f_code, frame.f_lasti) for frame in frames}
         self.place = _place(frames)
-        loop = asyncio._get_running_loop()
-        task = loop and asyncio.current_task(loop)
-        self.runner = id(task) if task else threading.get_ident()
+        self.runner = weakref.ref(runner())
+        # What a blocking call here would stop.
+        self.scheduler = id(asyncio._get_running_loop() or runner())
+
+    def still_runs(self) -> bool:
+        """Whether the function that made this call has not returned. A task or a green thread counts as one function."""
+        caller = self.runner()
+        if isinstance(caller, threading.Thread):
+            frame, innermost = sys._current_frames().get(caller.ident or 0), next(iter(self._calls), None)
+            while frame is not None and (id(frame), id(frame.f_code)) != innermost:
+                frame = frame.f_back
+            return frame is not None
+        return caller is not None and not (caller.done() if asyncio.isfuture(caller) else caller.dead)
 
     def distance(self, earlier: "Site") -> int:
         """How many calls lie between this site and the innermost function that it shares with `earlier`."""
@@ -86,21 +113,41 @@ def _has_gone_on(code: CodeType, before: int, now: int) -> bool:
     )
 
 
+@dataclass(frozen=True, slots=True)
+class Block(Generic[_T]):
+    """An open block. It is `scoped` if it is a `with` block, and not if the program must end it with a call."""
+
+    site: Site
+    acquired: _T
+    scoped: bool
+
+
 class Blocks(Generic[_T]):
     """What the open blocks of one context manager have acquired. Any thread may begin or end a block."""
 
     def __init__(self) -> None:
-        self._open: dict[Site, tuple[_T]] = {}
+        self._open: dict[Site, Block[_T]] = {}
 
-    def begin(self, site: Site, acquired: _T) -> None:
-        self._open[site] = (acquired,)
+    def begin(self, site: Site, acquired: _T, *, scoped: bool = True) -> None:
+        self._open[site] = Block(site, acquired, scoped)
 
-    def end(self) -> _T:
-        """Returns what the caller's block has acquired. Raises `RuntimeError` if no block is open."""
-        while sites := list(self._open):
-            if (found := self._open.pop(_of_caller(sites), None)) is not None:
-                return found[0]
-        raise RuntimeError("cannot release what was not acquired through this object")
+    def discard(self, site: Site) -> None:
+        """Forgets a block whose beginning was interrupted."""
+        self._open.pop(site, None)
+
+    def end(
+        self, taken: list[Block[_T] | None], may_end: Callable[[Block[_T]], bool] = lambda _: True
+    ) -> Block[_T] | None:
+        """Moves the caller's block into `taken` and returns it. None if the caller has none. A second call with the same
+        list returns the same, also if the first was interrupted.
+        """
+        while not taken:
+            if sites := [site for site, block in self._open.copy().items() if may_end(block)]:
+                # One native call, which no signal handler can divide. It adds nothing if another thread was faster.
+                taken.extend(filter(None, map(self._open.pop, [_of_caller(sites)], [None])))
+            else:
+                taken.append(None)
+        return taken[0]
 
 
 def _of_caller(sites: list[Site]) -> Site:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any, Self
 
 from ._claims import Demand
 from ._guard import Taking, _AsyncGuard, _BlockingGuard
-from ._modes import Blocking, OnLoop, Opens, Returns
+from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._native import KeyValue
+from ._rescue import let_go, rescued
 from ._values import Data, LeaderEvent, Length
 
 
@@ -27,19 +29,28 @@ class LeadershipVerbs:
         """
         return self._run(self._native.proclaim(value))
 
-    def resign(self) -> Returns[None]:
-        """Resigns, so that the next candidate leads. Resigning again does nothing. Raises `LockLost` if this
-        candidate had lost the leadership before.
-        """
-        return self._release()
-
 
 class Leadership(LeadershipVerbs, _BlockingGuard):
     __doc__ = LeadershipVerbs.__doc__
 
+    @rescued(let_go)
+    def resign(self) -> None:
+        """Resigns, so that the next candidate leads. Resigning again does nothing. Raises `LockLost` if this
+        candidate had lost the leadership before.
+        """
+        self._release()
+
 
 class AsyncLeadership(LeadershipVerbs, _AsyncGuard):
     __doc__ = LeadershipVerbs.__doc__
+    _Blocking = Leadership
+
+    @awaited
+    async def resign(self) -> None:
+        """Resigns, so that the next candidate leads. Resigning again does nothing. Raises `LockLost` if this
+        candidate had lost the leadership before.
+        """
+        await self._release()
 
 
 class ElectionVerbs(Taking):
@@ -60,7 +71,7 @@ class ElectionVerbs(Taking):
 
         Raises `LockTimeout` if it was not elected within `timeout` seconds; it is then no longer a candidate.
         """
-        return self._take(self._native.campaign(value, timeout), self._demand, timeout)
+        return self._take(functools.partial(self._native.campaign, value), self._demand, timeout)
 
     def leader(self) -> Returns[KeyValue | None]:
         """The current leader's `KeyValue`, with the value that it proclaimed last. None if there is no leader."""

@@ -48,7 +48,7 @@ class DeadlineExceeded(KeysteadError, TimeoutError):
 
 
 class LockTimeout(DeadlineExceeded):
-    """The lock was not free within the time limit. The caller does not hold it and is no longer in its queue."""
+    """Another client still held the lock after the time limit. The caller is no longer in its queue."""
 
 
 class Cancelled(KeysteadError):
@@ -138,7 +138,9 @@ class Forked(KeysteadError):
 
 
 class Deadlock(KeysteadError, RuntimeError):
-    """The caller asked without a timeout for a lock that its own block holds. It still holds the lock."""
+    """The caller asked without a timeout for a lock that its own block holds, or made a blocking call for one that
+    another task of its event loop holds. That block still holds the lock.
+    """
 
 
 class Internal(KeysteadError):

@@ -82,14 +82,15 @@ Library = type[Gevent] | type[Eventlet]
 LIBRARIES: tuple[Library, ...] = (Gevent, Eventlet)
 
 
-def wait(call: _native.Call, cancellable: bool) -> Any:
+def wait(call: _native.Call) -> Any:
     """Runs a call and returns its result. Other green threads run meanwhile."""
-    for library in LIBRARIES:
+    # A finalizer may make a call while the interpreter frees the hub.
+    for library in () if sys.is_finalizing() else LIBRARIES:
         # The hub cannot yield. It runs callbacks, and at times signal handlers and finalizers.
         if (hub := library.hub()) is not None and not library.in_hub(hub):
             if (calls := _calls.get(hub)) is None:
                 calls = _calls[hub] = _Calls(library)
-            return calls.wait(call, cancellable)
+            return calls.wait(call)
     return call.wait()
 
 
@@ -151,11 +152,12 @@ class _Calls:
         self._reading = False
         self._pid = os.getpid()
 
-    def wait(self, call: _native.Call, cancellable: bool) -> Any:
+    def wait(self, call: _native.Call) -> Any:
         future = _Future(self._library.semaphore(0), self._waiting)
-        token = None
+        tokens: list[int] = []
         try:
-            token = self._queue.submit(call, future)
+            # One native call, so that no signal handler can separate the call from its token.
+            tokens.extend(map(self._queue.submit, [call], [future]))
             if not self._reading:
                 self._library.spawn(self._read)
                 self._reading = True
@@ -164,15 +166,14 @@ class _Calls:
                 raise future.error
             return future.answer
         finally:
-            if not future.done():
-                self._waiting.discard(future)
-                if token is not None and self._pid == os.getpid():
-                    if cancellable:
-                        self._queue.cancel(token)
-                    # Lets the reader end if this was the last call.
-                    self._queue.wake()
             # A traceback keeps this frame, and must not keep a lock that arrived together with a timeout.
             future.answer = future.error = None
+            if not future.done():
+                self._waiting.discard(future)
+                if tokens and self._pid == os.getpid():
+                    self._queue.cancel(tokens[0])
+                    # Lets the reader end if this was the last call.
+                    self._queue.wake()
 
     def leave_to_parent(self) -> None:
         leave_to_parent(self._queue.fileno())

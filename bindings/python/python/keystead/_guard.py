@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Callable, Sequence
 from types import TracebackType
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 from ._blocks import Site
 from ._claims import Claim
-from ._errors import KeysteadError
-from ._held import CancelledOnLoss
+from ._errors import KeysteadError, LockLost
+from ._held import CancelledOnLoss, warn_of_abandoned_thread
 from ._kept import Kept
-from ._modes import Blocking, OnLoop, Returns, awaited
+from ._modes import Blocking, OnLoop, Returns, awaited, wait
 from ._native import Compare, Op, PutResult, TxnResult
+from ._rescue import let_go, rescued
 from ._values import Data, HasLease, Length, State
+
+_T = TypeVar("_T")
 
 
 class GuardVerbs(Kept):
@@ -30,12 +34,8 @@ class GuardVerbs(Kept):
     def __init__(self, native: Any, demand: Any, site: Any) -> None:
         self._native = native
         self._demand = demand
+        self._claim = Claim(demand, native, site)
         self._place = site.place
-        self._claim = Claim(demand, native, site, in_block=False)
-
-    def __del__(self):
-        self._claim.withdraw()
-        super().__del__()
 
     @property
     def fencing_token(self) -> int:
@@ -91,34 +91,34 @@ class GuardVerbs(Kept):
         state = "released" if self._native.released else self.state.name
         return f"<{type(self).__name__} of {self.key!r}, fencing token {self.fencing_token}, {state}>"
 
-    def _release(self):
-        """Releases the lock. Raises `LockLost` if it had been lost before. Releasing it again does nothing."""
+    def _let_go(self):
+        """Starts the release. Returns the call that waits for it, which fails if the lock had been lost before."""
         self._place = None
         self._claim.withdraw()
-        return self._finish(self._native.release())
+        return self._native.release().detach()
 
-    def _begin_block(self):
-        """Notes that the calling function must release the lock. Returns its site."""
-        site = Site()
-        self._claim.withdraw()
-        self._claim = Claim(self._demand, self._native, site, in_block=True)
-        return site
+    def _begin_block(self, site, *, scoped=True):
+        """Notes that the function at `site` must release the lock."""
+        self._claim = Claim(self._demand, self._native, site, in_block=True, scoped=scoped)
 
     def _dropped(self):
         return f"the {self._demand.kind} {self._demand.name!r} is released" if self.held else None
 
 
 class _BlockingGuard(GuardVerbs, Blocking):
+    @rescued(let_go)
     def __enter__(self) -> Self:
-        self._begin_block()
+        self._begin_block(Site())
         return self
 
+    @rescued(let_go)
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         if self._native.released:
             return
         if kind is None:
+            # The rescue releases a lost lock, without waiting for a server that may be out of reach.
             self._native.check()
             self._release()
             return
@@ -128,41 +128,111 @@ class _BlockingGuard(GuardVerbs, Blocking):
         except KeysteadError as failed:
             error.add_note(f"the release failed as well: {failed}")
 
-
-class _AsyncGuard(GuardVerbs, OnLoop):
-    _body = None
-
-    async def __aenter__(self) -> Self:
-        self._begin_block()
-        self._body = CancelledOnLoss(self._native.lost(None), lambda: self._native.released)
-        return self
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        released = self._native.released
-        cancelled = self._body is not None and self._body.end(error)
-        if released and not cancelled:
-            return
-        if kind is None or cancelled:
-            try:
-                self._native.check()
-            except KeysteadError as lost:
-                raise lost from error
-            await self._release()
-            return
-        try:
-            await self._release()
-        except KeysteadError as failed:
-            error.add_note(f"the release failed as well: {failed}")
+    def _release(self):
+        wait(self._let_go())
 
 
 class Guard(_BlockingGuard):
     __doc__ = GuardVerbs.__doc__
 
+    @rescued(let_go)
     def unlock(self) -> None:
         """Releases the lock. Unlocking it again does nothing. Raises `LockLost` if it had been lost before."""
         self._release()
+
+
+class _AsyncGuard(GuardVerbs, OnLoop):
+    _Blocking = Guard
+
+    def __init__(self, native: Any, demand: Any, site: Any) -> None:
+        self._body = None
+        # The task and the threads each write their own field and then read the other. So one of them releases, or both.
+        self._given_up = False
+        self._threads = set()
+        super().__init__(native, demand, site)
+
+    @awaited
+    async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T:
+        """Calls `function(guard, *args)` on a thread, as `asyncio.to_thread` does, and returns its result. `guard` is
+        this one for threads; the function should stop when that is no longer `held`.
+
+        No release takes effect before the function has returned, also if this task is cancelled.
+        """
+        return await asyncio.to_thread(self._work, function, args)
+
+    def _work(self, function, args):
+        site = Site()
+        guard = self._Blocking(self._native, self._demand, site)
+        guard._place = None
+        guard._begin_block(site)
+        self._threads.add(site)
+        try:
+            if self._given_up:
+                raise LockLost("it was released")
+            guard.check()
+            return function(guard, *args)
+        finally:
+            guard._claim.withdraw()
+            self._threads.discard(site)
+            if self._given_up and not self._threads:
+                self._native.release_in_background()
+
+    async def __aenter__(self) -> Self:
+        try:
+            self._begin_block(Site())
+            self._body = CancelledOnLoss(self._native.lost(None), self._is_given_up)
+        except BaseException:
+            self._let_go()
+            raise
+        return self
+
+    # No coroutine, because one that is interrupted before its first step would release nothing.
+    @rescued(let_go)
+    def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> Returns[None]:
+        given_up = self._is_given_up()
+        # The body refers to this guard.
+        body, self._body = self._body, None
+        cancelled = body is not None and body.end(error)
+        if given_up and not cancelled:
+            return _released(None)
+        warn_of_abandoned_thread(error, self._demand, self._claim.site.place)
+        if kind is None or cancelled:
+            # The rescue releases a lost lock, without waiting for a server that may be out of reach.
+            try:
+                self._native.check()
+            except KeysteadError as lost:
+                raise lost from error
+        return _released(self._let_go(), error)
+
+    def _is_given_up(self):
+        return self._given_up or self._native.released
+
+    def _let_go(self):
+        """Returns None if the release is left to a thread."""
+        self._given_up = True
+        if not self._threads:
+            return super()._let_go()
+        self._place = None
+        self._claim.withdraw()
+        return None
+
+    def _release(self):
+        """Starts the release. Returns the coroutine that waits for it."""
+        return _released(self._let_go())
+
+
+@awaited
+async def _released(release, error=None):
+    """Waits for a release. The exception of the body, `error`, matters more than its failure."""
+    try:
+        if release is not None:
+            await OnLoop._run(release)
+    except KeysteadError as failed:
+        if error is None:
+            raise
+        error.add_note(f"the release failed as well: {failed}")
 
 
 class AsyncGuard(_AsyncGuard):
@@ -177,12 +247,11 @@ class AsyncGuard(_AsyncGuard):
 class Taking:
     """Runs the calls that return a guard, an instance of `_Guard`."""
 
-    def _take(self, call, demand, timeout):
+    def _take(self, request, demand, timeout):
+        """`request` returns the native call for a timeout."""
         site = Site()
-        return self._acquiring(
-            call, lambda native: self._Guard(native, demand, site), demand if timeout is None else None
-        )
+        return self._acquiring(request, timeout, lambda native: self._Guard(native, demand, site), demand)
 
     def _take_if_free(self, call, demand):
         site = Site()
-        return self._run(call, lambda native: None if native is None else self._Guard(native, demand, site))
+        return self._taking(call, lambda native: self._Guard(native, demand, site))

@@ -1,11 +1,13 @@
 # bindings/generate writes this file from the annotations in _guard.py.
 
-from collections.abc import Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from types import TracebackType
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 from ._native import Compare, Op, PutResult, TxnResult
 from ._values import Data, HasLease, Length, State
+
+_T = TypeVar("_T")
 
 class _BlockingGuard:
     def __init__(self, native: Any, demand: Any, site: Any) -> None: ...
@@ -30,6 +32,9 @@ class _BlockingGuard:
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None: ...
 
+class Guard(_BlockingGuard):
+    def unlock(self) -> None: ...
+
 class _AsyncGuard:
     def __init__(self, native: Any, demand: Any, site: Any) -> None: ...
     @property
@@ -50,13 +55,11 @@ class _AsyncGuard:
     def txn(
         self, when: Sequence[Compare] = (), then: Sequence[Op] = (), otherwise: Sequence[Op] = ()
     ) -> Coroutine[Any, Any, TxnResult]: ...
+    def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> Coroutine[Any, Any, _T]: ...
     async def __aenter__(self) -> Self: ...
-    async def __aexit__(
+    def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None: ...
-
-class Guard(_BlockingGuard):
-    def unlock(self) -> None: ...
+    ) -> Coroutine[Any, Any, None]: ...
 
 class AsyncGuard(_AsyncGuard):
     def unlock(self) -> Coroutine[Any, Any, None]: ...

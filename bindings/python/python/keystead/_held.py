@@ -1,8 +1,12 @@
-"""Cancels the body of an `async with` when its lock or session is lost."""
+"""The body of an `async with`: cancels it when its lock or session is lost, and warns if it leaves a thread behind."""
 
 import asyncio
+import traceback
 
 from ._modes import OnLoop
+
+# The modules of `asyncio.to_thread` and of Django's `sync_to_async`.
+_START_THREADS = {"asyncio.threads", "asgiref.sync"}
 
 
 class CancelledOnLoss:
@@ -35,3 +39,12 @@ class CancelledOnLoss:
             return False
         cancelled_by_others = self._body.uncancel() > self._requests
         return not cancelled_by_others and (error is None or isinstance(error, asyncio.CancelledError))
+
+
+def warn_of_abandoned_thread(error, held, place):
+    """Warns if `error` cancelled a body while that waited for a thread. `held` names what its block releases."""
+    if not isinstance(error, asyncio.CancelledError):
+        return
+    modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]
+    if "keystead._guard" not in modules and not _START_THREADS.isdisjoint(modules):
+        place.warn(f"the block was cancelled, so {held} ends while its thread may still work; use `run_in_thread`")

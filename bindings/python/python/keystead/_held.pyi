@@ -1,6 +1,10 @@
 from collections.abc import Callable
 from typing import Any
 
+from ._blocks import Place
+
 class CancelledOnLoss:
     def __init__(self, lost: Any, given_up: Callable[[], bool]) -> None: ...
     def end(self, error: BaseException | None) -> bool: ...
+
+def warn_of_abandoned_thread(error: BaseException | None, held: object, place: Place) -> None: ...

@@ -2,27 +2,57 @@
 
 from __future__ import annotations
 
+import asyncio
 import traceback
 from collections.abc import Callable
 from types import TracebackType
-from typing import Any
+from typing import Any, TypeVar
 
 from ._blocks import Blocks, Site
-from ._errors import KeysteadError
-from ._modes import Blocking, OnLoop
+from ._errors import KeysteadError, LockLost
+from ._held import CancelledOnLoss, warn_of_abandoned_thread
+from ._modes import Blocking, OnLoop, Returns, awaited
+from ._rescue import rescued
+
+_T = TypeVar("_T")
 
 
 class JobRun:
     """A run of a job that this process has to itself."""
 
-    __slots__ = ("output",)
+    __slots__ = ("_body", "_native", "output")
     output: str
 
     def __init__(self) -> None:
         self.output = ""
+        # None after the block, so that a reference to this object does not keep the run alive.
+        self._native = None
+        self._body = None
+
+    @property
+    def held(self) -> bool:
+        """Whether this process still has the run to itself, judged by the local clock. Sends nothing. Once it is false,
+        another process may start the job, so stop its work.
+        """
+        return (native := self._native) is not None and native.state[0] != "lost"
+
+    def check(self) -> None:
+        """Raises `LockLost` unless the run is `held`."""
+        if not self.held:
+            raise LockLost("this process no longer has the run of the job to itself")
 
     def __repr__(self):
         return f"<{type(self).__name__} with output {self.output!r}>"
+
+    def _record(self, error):
+        """Starts to record the result. Returns the call that waits for that, or None if it was started before."""
+        if self._native is None:
+            return None
+        code, output = self._result(error)
+        # File names that are not UTF-8 have lone surrogates.
+        recording = self._native.finish(code, output.encode(errors="backslashreplace")).detach()
+        self._native = None
+        return recording
 
     def _result(self, error):
         """The exit code and the output to record when the block has ended with `error`."""
@@ -38,7 +68,9 @@ class JobRun:
 
 
 class JobVerbs:
-    """A job: a context manager whose block gets a `JobRun`, or None if there is nothing to do."""
+    """A job: a context manager whose block gets a `JobRun`, or None if there is nothing to do. In asyncio the body
+    is cancelled when the run is lost.
+    """
 
     def __init__(self, start: Callable[[], Any]) -> None:
         """`start` returns the native call that starts the job."""
@@ -48,54 +80,107 @@ class JobVerbs:
     def __bool__(self) -> bool:
         raise TypeError("a job has no truth value: write `with client.job(...) as run:` and test `run`")
 
-    def _begin(self, native):
-        run = None if native is None else JobRun()
-        self._blocks.begin(Site(), (native, run))
-        return run
+    def _discard(self, site, run, error):
+        """Ends a run that was interrupted before its block began."""
+        run._record(error)
+        self._blocks.discard(site)
 
-    def _end(self, error):
-        """The native call that records the result of the caller's block. None if that block had nothing to do."""
-        native, run = self._blocks.end()
-        if native is None:
-            return None
-        code, output = run._result(error)
-        # File names that are not UTF-8 have lone surrogates.
-        return native.finish(code, output.encode(errors="backslashreplace"))
+    def _end(self, taken):
+        """The caller's block."""
+        if (block := self._blocks.end(taken)) is None:
+            raise RuntimeError("no block of this job is open")
+        return block
+
+    def _abandon(self, taken, kind, error, traceback):
+        if block := self._blocks.end(taken):
+            block.acquired._record(error)
 
 
 class Job(JobVerbs, Blocking):
     __doc__ = JobVerbs.__doc__
 
     def __enter__(self) -> JobRun | None:
-        return self._begin(self._run(self._start()))
+        site, run = Site(), JobRun()
+        run._native = self._run(self._start())
+        try:
+            self._blocks.begin(site, run)
+        except BaseException as error:
+            self._discard(site, run, error)
+            raise
+        return run._native and run
 
+    @rescued(JobVerbs._abandon, taken=True)
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+        self,
+        taken: list[Any],
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
-        if (finish := self._end(error)) is None:
+        if (recording := self._end(taken).acquired._record(error)) is None:
             return
         try:
-            self._finish(finish)
+            self._run(recording)
         except KeysteadError as failed:
-            if error is None:
-                raise
-            error.add_note(f"the result was not recorded: {failed}")
+            _report(failed, error)
 
 
 class AsyncJob(JobVerbs, OnLoop):
     __doc__ = JobVerbs.__doc__
 
-    async def __aenter__(self) -> JobRun | None:
-        return self._begin(await self._run(self._start()))
+    @awaited
+    async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T | None:
+        """Starts the job on a thread, calls `function(run, *args)` there, and returns its result. Returns None if there
+        is nothing to do. The run lasts until the function has returned, also if this task is cancelled.
+        """
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        if (finish := self._end(error)) is None:
-            return
+        def work():
+            with Job(self._start) as run:
+                return run and function(run, *args)
+
+        return await asyncio.to_thread(work)
+
+    async def __aenter__(self) -> JobRun | None:
+        site, run = Site(), JobRun()
+        run._native = await self._run(self._start())
         try:
-            await self._finish(finish)
+            self._blocks.begin(site, run)
+            if run._native is not None:
+                run._body = CancelledOnLoss(run._native.lost(), lambda: run._native is None)
+        except BaseException as error:
+            self._discard(site, run, error)
+            raise
+        return run._native and run
+
+    @rescued(JobVerbs._abandon, taken=True)
+    def __aexit__(
+        self,
+        taken: list[Any],
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> Returns[None]:
+        block = self._end(taken)
+        run = block.acquired
+        body, run._body = run._body, None
+        cancelled = body is not None and body.end(error)
+        if body is not None:
+            warn_of_abandoned_thread(error, "the run of the job", block.site.place)
+        if cancelled:
+            # The rescue records the result, without waiting for a server that may be out of reach.
+            raise LockLost("the run of the job was lost") from error
+        return self._recorded(run._record(error), error)
+
+    async def _recorded(self, recording, error):
+        try:
+            if recording is not None:
+                await self._run(recording)
         except KeysteadError as failed:
-            if error is None:
-                raise
-            error.add_note(f"the result was not recorded: {failed}")
+            _report(failed, error)
+
+
+def _report(failed, error):
+    """Reports that the result was not recorded. The exception of the body, `error`, matters more."""
+    if error is None:
+        raise failed
+    error.add_note(f"the result was not recorded: {failed}")

@@ -17,6 +17,10 @@ class Kept:
         """What dropping it does. None if it has ended already."""
         raise NotImplementedError
 
+    def _let_go(self) -> object:
+        """Releases it in the background. May be called again."""
+        raise NotImplementedError
+
     def __del__(self) -> None:
         if self._place is not None and not sys.is_finalizing() and (effect := self._dropped()) is not None:
             advice = "keep the result of this call until you release it, or use it in a `with` block"

@@ -8,13 +8,16 @@ from collections.abc import Callable, Coroutine
 from types import TracebackType
 from typing import Any, TypeVar
 
-from ._blocks import Blocks
+from ._blocks import Site
 from ._claims import Demand
 from ._errors import LockTimeout
 from ._guard import AsyncGuard, Guard, Taking
+from ._holds import Holds
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
+from ._rescue import rescued
 from ._values import Length
 
+_T = TypeVar("_T")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 _AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, Any, Any]])
 
@@ -23,9 +26,10 @@ class LockVerbs(Taking):
     """A lock by name. The server grants it in the order of the requests. It also excludes Go's `concurrency.Mutex`
     and etcdctl's `lock` of the same name.
 
-    Entering it as a context manager takes the lock and returns its guard. It raises `LockTimeout` if the lock was not
-    free within the timeout; the block then does not run. In asyncio the body is cancelled when the lock is lost. As a
-    decorator it holds the lock during each call of the function.
+    Entering it as a context manager takes the lock and returns its guard. It raises `LockTimeout` if another client
+    still held the lock after the timeout, and `Unavailable` if the cluster did not answer; the block then does not run.
+    In asyncio the body is cancelled when the lock is lost. As a decorator it holds the lock during each call of the
+    function.
 
     Several threads or tasks may use one lock object, and a block may end on another one than it began on. The lock is
     not reentrant: without a timeout, asking for it again inside its block raises `Deadlock`.
@@ -35,7 +39,7 @@ class LockVerbs(Taking):
         self._native = native
         self._demand = Demand("lock", key_space, native.name)
         self._timeout = timeout
-        self._blocks = Blocks()
+        self._holds = Holds()
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -53,14 +57,25 @@ class LockVerbs(Taking):
         """Takes the lock if it is free, otherwise returns None. It never joins the lock's queue."""
         return self._take_if_free(self._native.try_lock(), self._demand)
 
-    def release(self) -> Returns[None]:
-        """Releases the lock that `acquire` took, on any thread or task. Raises `LockLost` if it had been lost before,
-        and `RuntimeError` if this object has not acquired it.
+    def _abandon_release(self, taken):
+        if guard := self._holds.release(taken):
+            guard._let_go()
+
+    @rescued(_abandon_release, taken=True)
+    def release(self, taken: list[Any]) -> Returns[None]:
+        """Releases the lock that `acquire` took, on any thread or task. Raises `LockLost` if it had been lost before.
+
+        Raises `RuntimeError` if this object has not acquired it, if another thread or task holds it in a `with` block,
+        or if the caller's own `acquire` failed and the function that holds the lock still runs.
         """
-        return self._blocks.end().unlock()
+        return _found(self._holds.release(taken))._release()
+
+    def _abandon_block(self, taken, *_):
+        if guard := self._holds.exit(taken):
+            guard._let_go()
 
     def _lock(self, timeout):
-        return self._take(self._native.lock(timeout), self._demand, timeout)
+        return self._take(self._native.lock, self._demand, timeout)
 
     def _acquire(self, blocking, timeout):
         if not isinstance(blocking, int):
@@ -73,9 +88,16 @@ class LockVerbs(Taking):
             raise ValueError("a call with blocking=False cannot have a timeout")
         return self._lock(0)
 
-    def _keep(self, guard):
-        self._blocks.begin(guard._begin_block(), guard)
-        return guard
+    def _discard(self, site, guard):
+        """Undoes an acquisition that was interrupted before the program got the lock."""
+        guard._let_go()
+        self._holds.discard(site)
+
+
+def _found(guard):
+    if guard is None:
+        raise RuntimeError("cannot release what the caller has not acquired through this object")
+    return guard
 
 
 def _refuse_generator(function):
@@ -90,13 +112,21 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
     def acquire(self, blocking: bool = True, timeout: Length | None = None) -> bool:
         """Takes the lock, as `threading.Lock.acquire` does. This object keeps it until `release`.
 
-        Returns false if it was not free within `timeout` seconds, or at once with `blocking=False`. The default is the
-        lock's own timeout, and -1 waits without a limit.
+        Returns false if another client still held it after `timeout` seconds, or at once with `blocking=False`. The
+        default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
+        answer.
         """
+        site = self._holds.attempt()
         try:
-            self._keep(self._acquire(blocking, timeout))
+            guard = self._acquire(blocking, timeout)
         except LockTimeout:
             return False
+        try:
+            guard._begin_block(site, scoped=False)
+            self._holds.begin(site, guard, scoped=False)
+        except BaseException:
+            self._discard(site, guard)
+            raise
         return True
 
     def __call__(self, function: _Function) -> _Function:
@@ -106,12 +136,25 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
         return super().__call__(function)
 
     def __enter__(self) -> Guard:
-        return self._keep(self.lock())
+        site = Site()
+        guard = self.lock()
+        try:
+            guard._begin_block(site)
+            self._holds.begin(site, guard)
+        except BaseException:
+            self._discard(site, guard)
+            raise
+        return guard
 
+    @rescued(LockVerbs._abandon_block, taken=True)
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+        self,
+        taken: list[Any],
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
-        return self._blocks.end().__exit__(kind, error, traceback)
+        return _found(self._holds.exit(taken)).__exit__(kind, error, traceback)
 
 
 class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
@@ -122,18 +165,37 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
         """Takes the lock. This object keeps it until `release`. Unlike `async with`, it cancels no task when the lock
         is lost.
 
-        Returns false if it was not free within `timeout` seconds, or at once with `blocking=False`. The default is the
-        lock's own timeout, and -1 waits without a limit.
+        Returns false if another client still held it after `timeout` seconds, or at once with `blocking=False`. The
+        default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
+        answer.
         """
-        return self._acquired(self._acquire(blocking, timeout))
+        return self._acquired(self._holds.attempt(), self._acquire(blocking, timeout))
 
     @awaited
-    async def _acquired(self, taking):
+    async def _acquired(self, site, taking):
         try:
-            self._keep(await taking)
+            guard = await taking
         except LockTimeout:
             return False
+        try:
+            # This may be another task than the one at `site`.
+            guard._begin_block(Site(), scoped=False)
+            self._holds.begin(site, guard, scoped=False)
+        except BaseException:
+            self._discard(site, guard)
+            raise
         return True
+
+    @awaited
+    async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T:
+        """Takes the lock, calls `function(guard, *args)` on a thread, and returns its result. `guard` is a `Guard`; the
+        function should stop when that is no longer `held`.
+
+        The lock is released when the function has returned, and no earlier, also if this task is cancelled. Raises
+        `LockLost` as soon as the lock is lost.
+        """
+        async with self.lock() as guard:
+            return await guard.run_in_thread(function, *args)
 
     def __call__(self, function: _AsyncFunction) -> _AsyncFunction:
         _refuse_generator(function)
@@ -142,9 +204,21 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
         return super().__call__(function)
 
     async def __aenter__(self) -> AsyncGuard:
-        return await self._keep(await self.lock()).__aenter__()
+        site = Site()
+        guard = await self.lock()
+        try:
+            self._holds.begin(site, guard)
+            return await guard.__aenter__()
+        except BaseException:
+            self._discard(site, guard)
+            raise
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        return await self._blocks.end().__aexit__(kind, error, traceback)
+    @rescued(LockVerbs._abandon_block, taken=True)
+    def __aexit__(
+        self,
+        taken: list[Any],
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> Returns[None]:
+        return _found(self._holds.exit(taken)).__aexit__(kind, error, traceback)

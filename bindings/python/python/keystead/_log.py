@@ -28,7 +28,8 @@ def start() -> None:
     """Starts the thread that takes log records, unless it runs in this process already."""
     global _descriptor, _taking, started
     with _starting:
-        if started:
+        # A thread that is started this late never runs.
+        if started or sys.is_finalizing():
             return
         _native.keep_records()
         if green := _green.patcher():

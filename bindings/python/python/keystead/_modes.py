@@ -2,8 +2,10 @@
 with one of them.
 
 `_run` runs a call. `_open` runs a call whose result is a context manager; in asyncio its result can be awaited or
-entered. `_acquiring` is `_open` for a lock; given a demand, it first checks that the caller does not wait for itself.
-`_finish` runs a call that releases something: it continues in the background if its task or green thread is cancelled.
+entered. `_finish` runs a call that releases something: it continues in the background if its caller is interrupted or
+cancelled. `_taking` runs a call whose result is a guard or None, and releases that if it cannot deliver it.
+`_acquiring` does the same for the call that `request` returns for a timeout. Without a timeout, it first checks that
+the caller does not wait for itself.
 
 A shared method is annotated with the classes for threads, and with `Returns` or `Opens` if it waits. From that,
 `bindings/generate` writes the stubs of both classes.
@@ -18,8 +20,10 @@ from collections.abc import Coroutine
 from typing import Generic, NoReturn, TypeVar
 
 from . import _green, _log, _native, _platform
-from ._claims import suspect
-from ._errors import KeysteadError
+from ._claims import suspect, warn_of_blocked_loop
+from ._errors import KeysteadError, LockTimeout
+from ._kept import Kept
+from ._rescue import rescued
 
 _T = TypeVar("_T")
 
@@ -34,11 +38,11 @@ class Opens(Generic[_T]):
     """Like `Returns`, for a result that is a context manager. In asyncio the method returns an `Opening`."""
 
 
-def wait(call, cancellable=True):
+def wait(call):
     """Runs a call and returns its result. Blocks the calling thread, or only the green thread if it is one."""
     if not _log.started:
         _log.start()
-    return _green.wait(call, cancellable) if "greenlet" in sys.modules else call.wait()
+    return _green.wait(call) if "greenlet" in sys.modules else call.wait()
 
 
 class Blocking:
@@ -52,8 +56,18 @@ class Blocking:
     _open = _run
 
     @staticmethod
-    def _acquiring(call, wrap, demand):
-        if demand is not None and (suspicion := suspect(demand)):
+    def _taking(call, wrap):
+        if (native := wait(call)) is None:
+            return None
+        try:
+            return wrap(native)
+        except BaseException:
+            native.release_in_background()
+            raise
+
+    @classmethod
+    def _acquiring(cls, request, timeout, wrap, demand):
+        if timeout is None and (suspicion := suspect(demand, blocking=True)):
             try:
                 for probe in suspicion.probes():
                     wait(probe)
@@ -61,11 +75,17 @@ class Blocking:
                 pass
             else:
                 suspicion.report()
-        return wrap(wait(call))
+        if timeout is None and asyncio._get_running_loop() is not None:
+            try:
+                return cls._taking(request(0), wrap)
+            except LockTimeout:
+                pass
+            warn_of_blocked_loop(demand)
+        return cls._taking(request(timeout), wrap)
 
     @staticmethod
     def _finish(call):
-        return wait(call, cancellable=False)
+        return wait(call.detach())
 
 
 class OnLoop:
@@ -80,44 +100,63 @@ class OnLoop:
         return Opening(_complete(call, wrap))
 
     @staticmethod
-    def _acquiring(call, wrap, demand):
-        return Opening(_complete(call, wrap, demand))
+    def _taking(call, wrap):
+        return Awaited(_take(call, wrap))
+
+    @staticmethod
+    def _acquiring(request, timeout, wrap, demand):
+        return Opening(_take(request(timeout), wrap, demand if timeout is None else None))
 
     @staticmethod
     def _finish(call):
-        # Inside a cancelled scope of anyio every `await` is cancelled, also that of `__aexit__`.
-        return Awaited(_complete(call, None, cancellable=False))
+        return Awaited(_finish(call))
 
 
-async def _complete(call, wrap, demand=None, cancellable=True):
+async def _complete(call, wrap=None):
     if not _log.started:
         _log.start()
-    # Checked here, because the call may run in another task than the one that created it.
-    if demand is not None and (suspicion := suspect(demand)):
-        try:
-            for probe in suspicion.probes():
-                await _complete(probe, None)
-        except KeysteadError:
-            pass
-        else:
-            suspicion.report()
     loop = asyncio.get_running_loop()
     queue = _queue(loop)
-    future = loop.create_future()
-    token = queue.submit(call, future)
+    future, tokens = loop.create_future(), []
     try:
+        # One native call, so that no signal handler can separate the call from its token.
+        tokens.extend(map(queue.submit, [call], [future]))
         answer = await future
-    except asyncio.CancelledError:
-        if cancellable:
-            queue.cancel(token)
+    except BaseException:
         # The traceback keeps this frame, and must not keep a lock that arrived together with the cancellation.
         del future
+        if tokens:
+            queue.cancel(tokens[0])
         raise
     return answer if wrap is None else wrap(answer)
 
 
+async def _take(call, wrap, demand=None):
+    # Checked here, because the call may run in another task than the one that created it.
+    if demand is not None and (suspicion := suspect(demand, blocking=False)):
+        try:
+            for probe in suspicion.probes():
+                await _complete(probe)
+        except KeysteadError:
+            pass
+        else:
+            suspicion.report()
+    if (native := await _complete(call)) is None:
+        return None
+    try:
+        return wrap(native)
+    except BaseException:
+        native.release_in_background()
+        raise
+
+
+async def _finish(call):
+    # Inside a cancelled scope of anyio every `await` is cancelled, also that of `__aexit__`.
+    return await _complete(call.detach())
+
+
 # Python prints it when a call was never awaited.
-_complete.__qualname__ = "keystead call"
+_complete.__qualname__ = _take.__qualname__ = _finish.__qualname__ = "keystead call"
 
 
 class Awaited(Coroutine):
@@ -156,12 +195,21 @@ class Opening(Awaited):
 
     __slots__ = ("_opened",)
 
+    def _let_go(self, *_):
+        if isinstance(self._opened, Kept):
+            self._opened._let_go()
+
     async def __aenter__(self):
         self._opened = await self
-        return await self._opened.__aenter__()
+        try:
+            return await self._opened.__aenter__()
+        except BaseException:
+            self._let_go()
+            raise
 
-    async def __aexit__(self, kind, error, traceback):
-        return await self._opened.__aexit__(kind, error, traceback)
+    @rescued(_let_go)
+    def __aexit__(self, kind, error, traceback):
+        return self._opened.__aexit__(kind, error, traceback)
 
 
 def awaited(method):

@@ -14,6 +14,16 @@ class Call:
     def wait(self) -> Any:
         """Runs the call and blocks until it has ended."""
 
+    def detach(self) -> Call:
+        """Starts the call, which nothing can cancel then. Returns a call that waits for its result."""
+
+@final
+class Rescued:
+    """A method with a rescue; see `_rescue.py`."""
+
+    def __new__(cls, method: Any, rescue: Any, with_list: bool) -> Self: ...
+    def __call__(self, *args: Any, **kwargs: Any) -> Any: ...
+
 @final
 class Loop:
     """The running calls of one event loop."""
@@ -311,8 +321,8 @@ def records_fileno() -> int:
 def end_records() -> None:
     """Ends the waiting in `next_record` for good."""
 
-def shut_down() -> None:
-    """Shuts the I/O threads down: running calls fail, and leases are revoked."""
+def shut_down_at_exit() -> None:
+    """Makes the I/O threads revoke the leases and end when the interpreter has exited."""
 
 def seconds(length: Any) -> float:
     """Converts any accepted form of a duration to seconds."""

@@ -27,7 +27,7 @@ class RwLockVerbs(Taking):
         """Takes the lock for reading, together with other readers. Returns a guard. Raises `LockTimeout` if it was
         not free within `timeout` seconds; 0 does not wait.
         """
-        return self._take(self._native.read(timeout), self._reading, timeout)
+        return self._take(self._native.read, self._reading, timeout)
 
     def try_read(self) -> Returns[Guard | None]:
         """Takes the lock for reading if no writer holds it. Returns a guard, or None."""
@@ -37,7 +37,7 @@ class RwLockVerbs(Taking):
         """Takes the lock for writing. Returns a guard. Raises `LockTimeout` if it was not free within `timeout`
         seconds; 0 does not wait.
         """
-        return self._take(self._native.write(timeout), self._writing, timeout)
+        return self._take(self._native.write, self._writing, timeout)
 
     def try_write(self) -> Returns[Guard | None]:
         """Takes the lock for writing if it is free. Returns a guard, or None."""
@@ -58,7 +58,7 @@ class SemaphoreVerbs(Taking):
         """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; 0 does
         not wait.
         """
-        return self._take(self._native.acquire(timeout), self._demand, timeout)
+        return self._take(self._native.acquire, self._demand, timeout)
 
     def try_acquire(self) -> Returns[Guard | None]:
         """Takes a permit if one is free. Returns a guard, or None."""

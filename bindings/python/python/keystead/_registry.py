@@ -14,6 +14,7 @@ from ._errors import KeysteadError
 from ._kept import Kept
 from ._modes import Blocking, OnLoop, Opening, Returns
 from ._reopened import Reopened
+from ._rescue import let_go, rescued
 from ._values import CheckFailure, Endpoint, Length, RegistrationState, check_failure, endpoint, endpoints
 
 
@@ -63,6 +64,10 @@ class RegistrationVerbs(Kept):
         """
         return self._end(self._native.drain(wait))
 
+    def _let_go(self):
+        self._withdrawn = True
+        self._native.withdraw().detach()
+
     def _end(self, call):
         self._withdrawn = True
         if self._check_task is not None:
@@ -90,6 +95,7 @@ class Registration(RegistrationVerbs, Blocking):
     def __enter__(self) -> Self:
         return self
 
+    @rescued(let_go)
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:

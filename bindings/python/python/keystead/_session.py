@@ -12,6 +12,7 @@ from ._held import CancelledOnLoss
 from ._kept import Kept
 from ._modes import Blocking, OnLoop, Returns, wait
 from ._native import Header, PutResult
+from ._rescue import let_go, rescued
 from ._values import Data, Length, State, TimeToLive
 
 
@@ -77,6 +78,11 @@ class SessionVerbs(Kept):
             return None
         return f"the session with lease {self.lease:x} is closed and its keys are deleted"
 
+    def _let_go(self):
+        if self._loss() is None:
+            self._closed = True
+            self._native.close().detach()
+
     def _share(self):
         """The native session, for an object that keeps it open."""
         self._place = None
@@ -112,6 +118,7 @@ class Session(SessionVerbs, Blocking):
     def __enter__(self) -> Self:
         return self
 
+    @rescued(let_go)
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:

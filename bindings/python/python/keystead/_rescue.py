@@ -1,0 +1,35 @@
+"""Keeps a signal handler that raises an exception, such as a time limit's or Ctrl-C's, from leaving a lock held.
+
+Python runs handlers when a function begins, when a loop repeats and after a call of native code. So a `try` covers an
+acquisition, but not the beginning of a method that must release.
+"""
+
+import functools
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+from . import _native
+
+
+def rescued(rescue: Callable[..., object], *, taken: bool = False) -> Callable[[Callable[..., Any]], Any]:
+    """Decorates a method. If it raises an exception at any point, `rescue` is called with the same arguments. `rescue`
+    must not wait, and is called again if it is interrupted.
+
+    With `taken`, both get a new list after `self`, for the block that this call ends.
+    """
+
+    def decorate(method: Callable[..., Any]) -> Any:
+        native: Any = functools.update_wrapper(_native.Rescued(method, rescue, taken), method)
+        signature = inspect.signature(method)
+        native.__signature__ = signature.replace(
+            parameters=[each for each in signature.parameters.values() if each.name != "taken"]
+        )
+        return native
+
+    return decorate
+
+
+def let_go(kept: Any, *_: object) -> None:
+    """The rescue of a guard, a session or a registration."""
+    kept._let_go()
