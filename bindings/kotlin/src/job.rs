@@ -19,6 +19,12 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             let (name, every) = (args.name()?, arguments::period(args.duration()?)?);
             client.start_job(name, every, args.flag()?).into()
         }
+        "Job.state" => Method::now(args.object::<JobRun>()?.state()),
+        "Job.lost" => args.object::<JobRun>()?.lost(None).into(),
+        "Job.close" => {
+            args.object::<JobRun>()?.close();
+            Method::done()
+        }
         "Job.finish" => {
             let run: JobRun = args.object()?;
             let exit_code = i32::try_from(args.long()?);

@@ -22,11 +22,12 @@ public class Election internal constructor(private val client: Client, public va
      */
     public suspend fun campaign(value: String, timeout: Duration = Duration.INFINITE): Leadership {
         val leak = client.guardLeak("the leadership of \"$name\"")
-        return request("Election.campaign").text(value).limit(timeout).await { Leadership(this, leak) }
+        return request("Election.campaign").text(value).limit(timeout).await { Leadership(client, this, leak) }
     }
 
     /** Runs [body] while leading, and then resigns. If the leadership is lost, [body] is cancelled and this throws [LockLostException]. */
-    public suspend fun <T> lead(value: String, body: suspend CoroutineScope.(Leadership) -> T): T = holding(campaign(value), body)
+    public suspend fun <T> lead(value: String, body: suspend CoroutineScope.(Leadership) -> T): T =
+        holding(campaign(value), body = body)
 
     /** The current leader's key, with the value that it proclaimed last. Null if there is no leader. */
     public suspend fun leader(): KeyValue? = request("Election.leader").await { optional { KeyValue.read(this) } }
@@ -44,7 +45,7 @@ public class Election internal constructor(private val client: Client, public va
 }
 
 /** A held leadership. */
-public class Leadership internal constructor(reply: Reply, leak: Connection.Leak) : Guard(reply, leak) {
+public class Leadership internal constructor(client: Client, reply: Reply, leak: Connection.Leak) : Guard(client, reply, leak) {
     /** A number that is higher for each later leader. */
     public val term: Long get() = fencingToken
 

@@ -12,12 +12,14 @@ import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.delay
 import kotlinx.coroutines.job
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
+import kotlin.time.Duration.Companion.seconds
 
 /** A held lock. Keep a reference to it: the lock of an unreachable guard is released, with a warning in the log. */
-public open class Guard internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
+public open class Guard internal constructor(private val client: Client, reply: Reply, leak: Connection.Leak) : AutoCloseable {
     private val handle = handleOfLock(reply.handle, leak)
     internal val place = leak.place
 
@@ -106,6 +108,15 @@ public open class Guard internal constructor(reply: Reply, leak: Connection.Leak
         handle.close()
     }
 
+    /** Closes a lost guard after the server has removed its key, so that closing it hands nothing over. */
+    internal suspend fun closeWhenRemoved() = use { while (!released && mayHaveKey()) delay(1.seconds) }
+
+    private suspend fun mayHaveKey() = try {
+        client.get(key)?.createRevision?.number == fencingToken
+    } catch (failure: KeysteadException) {
+        failure.retryable
+    }
+
     @Synchronized
     private fun release(): Request? = if (released) null else request("Guard.release").also { released = true }
 
@@ -114,7 +125,7 @@ public open class Guard internal constructor(reply: Reply, leak: Connection.Leak
      *
      * @throws LockLostException if the lock was lost before [body] ended
      */
-    public suspend fun <T> hold(body: suspend CoroutineScope.(Guard) -> T): T = holding(this, body)
+    public suspend fun <T> hold(body: suspend CoroutineScope.(Guard) -> T): T = holding(this, body = body)
 
     internal fun request(method: String): Request {
         if (released) throw LockLostException("it was released")
@@ -128,33 +139,37 @@ private fun handleOfLock(number: Long, leak: Connection.Leak) = Handle(number, "
 }
 
 /** Runs a call that takes a lock. */
-internal suspend fun Request.guard(leak: Connection.Leak): Guard = await { Guard(this, leak) }
+internal suspend fun Request.guard(client: Client, leak: Connection.Leak): Guard = await { Guard(client, this, leak) }
 
 /** Runs a call that takes a lock if it is free. */
-internal suspend fun Request.guardIfFree(leak: Connection.Leak): Guard? = await { optional { Guard(this, leak) } }
+internal suspend fun Request.guardIfFree(client: Client, leak: Connection.Leak): Guard? = await { optional { Guard(client, this, leak) } }
 
 /** The warning for a guard of [what] that the program does not keep. */
 internal fun Client.guardLeak(what: String) = connection.leak(what, "It is released now, and the program continues without it.")
 
-internal suspend fun <G : Guard, T> holding(guard: G, body: suspend CoroutineScope.(G) -> T): T {
+/** Runs [body] and then releases the lock. [afterFailure] takes the place of that release if the body fails or the lock is lost. */
+internal suspend fun <G : Guard, T> holding(
+    guard: G,
+    afterFailure: suspend () -> Unit = { guard.unlock() },
+    body: suspend CoroutineScope.(G) -> T,
+): T {
     val result = try {
-        coroutineScope {
-            val watching = launch {
-                val cause = guard.lost()
-                if (!guard.released) throw LockLostException("the lock was lost: ${cause.name.lowercase()}")
-            }
-            val result = coroutineScope {
-                guard.block = coroutineContext.job
-                body(guard)
-            }
-            watching.cancel()
-            result
+        cancelledOnLoss("the lock", { guard.lost().takeUnless { guard.released } }) {
+            guard.block = coroutineContext.job
+            body(guard)
         }
     } catch (failure: Throwable) {
         // The body's failure says more than that of the release.
-        withContext(NonCancellable) { runCatching { guard.unlock() } }
+        withContext(NonCancellable) { runCatching { afterFailure() } }
         throw failure
     }
     withContext(NonCancellable) { guard.unlock() }
     return result
 }
+
+/** Runs [body]. If [lost] returns a cause meanwhile, cancels it, waits for its end and throws [LockLostException]. */
+internal suspend fun <T> cancelledOnLoss(what: String, lost: suspend () -> Loss?, body: suspend CoroutineScope.() -> T): T =
+    coroutineScope {
+        val watching = launch { lost()?.let { throw LockLostException("$what was lost: ${it.name.lowercase()}") } }
+        coroutineScope(body).also { watching.cancel() }
+    }

@@ -21,7 +21,8 @@ public class Lock internal constructor(private val client: Client, public val na
      * Waits for the lock and takes it. A cancelled coroutine leaves the queue.
      *
      * @param timeout how long to wait; zero tries once
-     * @throws LockTimeoutException if the lock was not free in time
+     * @throws LockTimeoutException if another client still held the lock after [timeout]
+     * @throws KeysteadException of the kind [ErrorKind.UNAVAILABLE] if the cluster did not answer
      */
     public suspend fun lock(timeout: Duration = Duration.INFINITE): Guard = lockAs(coroutineContext[Job], timeout)
 
@@ -42,11 +43,11 @@ public class Lock internal constructor(private val client: Client, public val na
             tryLockAs(caller)?.let { return it }
             own.reportWaitOf(caller, leak.place)
         }
-        return request("Lock.lock").limit(timeout).guard(leak).also { holders.add(client.prefix + name, it, caller) }
+        return request("Lock.lock").limit(timeout).guard(client, leak).also { holders.add(client.prefix + name, it, caller) }
     }
 
     internal suspend fun tryLockAs(caller: Any?): Guard? =
-        request("Lock.tryLock").guardIfFree(leak())?.also { holders.add(client.prefix + name, it, caller) }
+        request("Lock.tryLock").guardIfFree(client, leak())?.also { holders.add(client.prefix + name, it, caller) }
 
     private val holders get() = client.connection.holders
 

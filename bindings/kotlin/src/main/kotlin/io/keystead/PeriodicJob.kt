@@ -5,10 +5,10 @@ import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
+import io.keystead.internal.now
 import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
-import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.withContext
 import kotlin.time.Duration
 
@@ -31,18 +31,10 @@ public class PeriodicJob internal constructor(
      * Runs [body] and records how it ended, unless the job runs already or has run in this period; then returns null.
      *
      * An exception of [body] is recorded as the exit code 1, and thrown. For another exit code, [body] calls [JobRun.finish].
+     *
+     * @throws LockLostException if the run was lost, which cancels [body]
      */
-    public suspend fun <T> run(body: suspend CoroutineScope.(JobRun) -> T): T? = start()?.use { run ->
-        val result = try {
-            coroutineScope { body(run) }
-        } catch (failure: Throwable) {
-            run.output += if (run.output.isEmpty() || run.output.endsWith("\n")) "$failure" else "\n$failure"
-            withContext(NonCancellable) { runCatching { run.finishIfOpen(exitCode = 1) } }.onFailure(failure::addSuppressed)
-            throw failure
-        }
-        withContext(NonCancellable) { run.finishIfOpen(exitCode = 0) }
-        result
-    }
+    public suspend fun <T> run(body: suspend CoroutineScope.(JobRun) -> T): T? = start()?.record(body)
 
     /**
      * Starts a run, which the caller must finish. Null if the job runs already or has run in this period.
@@ -60,22 +52,52 @@ public class PeriodicJob internal constructor(
 /** A run of a job, which this process has to itself. Keep a reference to it: an unreachable run counts as died. */
 public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
     private val handle = Handle(reply.handle, "run", leak::warn)
+    internal val place = leak.place
+
+    /** Set before the run is finished or closed, because [lost] returns then. */
+    @Volatile
+    private var ending = false
 
     /** The output to record. Its last 4 KiB are kept. */
     @Volatile
     public var output: String = ""
 
+    /** Whether this process still has the run to itself, judged by the local clock. */
+    public val held: Boolean
+        get() = !handle.isClosed && Request("Job.state").long(handle.number).now { SessionState.read(this) } !is SessionState.Lost
+
+    /** Waits until the run is lost or has ended, and returns why. After a loss another process may start the job, so stop its work. */
+    public suspend fun lost(): Loss =
+        if (handle.isClosed) Loss.REVOKED else Request("Job.lost").long(handle.number).await { Loss.read(this) }
+
     /** Records that the run has ended, with its [output] and an exit code, 0 for success. */
     public suspend fun finish(exitCode: Int = 0) {
+        ending = true
         Request("Job.finish").long(handle.get()).long(exitCode.toLong()).text(output).released(handle::close)
     }
 
-    internal suspend fun finishIfOpen(exitCode: Int) {
-        if (!handle.isClosed) finish(exitCode)
+    /** Ends the run. If it was not finished, it counts as died. */
+    override fun close() {
+        ending = true
+        // Closing the handle would not be enough while a call waits for the loss.
+        if (!handle.isClosed) runCatching { Request("Job.close").long(handle.number).now { } }
+        handle.close()
     }
 
-    /** Ends the run. If it was not finished, it counts as died. */
-    override fun close(): Unit = handle.close()
+    /** Runs [body] and records how it ended. */
+    internal suspend fun <T> record(body: suspend CoroutineScope.(JobRun) -> T): T = use {
+        val result = try {
+            cancelledOnLoss("the run", { runCatching { lost() }.getOrNull().takeUnless { ending } }) { body(this@JobRun) }
+        } catch (failure: Throwable) {
+            output += if (output.isEmpty() || output.endsWith("\n")) "$failure" else "\n$failure"
+            runCatching { finishIfOpen(exitCode = 1) }.onFailure(failure::addSuppressed)
+            throw failure
+        }
+        finishIfOpen(exitCode = 0)
+        result
+    }
+
+    private suspend fun finishIfOpen(exitCode: Int) = withContext(NonCancellable) { if (!handle.isClosed) finish(exitCode) }
 }
 
 /** The state of a run. */

@@ -11,10 +11,11 @@ public class RwLock internal constructor(private val client: Client, public val 
      * @param timeout how long to wait; zero tries once
      * @throws LockTimeoutException if a writer held it all the time
      */
-    public suspend fun read(timeout: Duration = Duration.INFINITE): Guard = request("RwLock.read").limit(timeout).guard(leak())
+    public suspend fun read(timeout: Duration = Duration.INFINITE): Guard =
+        request("RwLock.read").limit(timeout).guard(client, leak())
 
     /** Takes the lock for reading if no writer holds it. */
-    public suspend fun tryRead(): Guard? = request("RwLock.tryRead").guardIfFree(leak())
+    public suspend fun tryRead(): Guard? = request("RwLock.tryRead").guardIfFree(client, leak())
 
     /**
      * Waits for the lock and takes it for writing.
@@ -22,10 +23,11 @@ public class RwLock internal constructor(private val client: Client, public val 
      * @param timeout how long to wait; zero tries once
      * @throws LockTimeoutException if it was not free in time
      */
-    public suspend fun write(timeout: Duration = Duration.INFINITE): Guard = request("RwLock.write").limit(timeout).guard(leak())
+    public suspend fun write(timeout: Duration = Duration.INFINITE): Guard =
+        request("RwLock.write").limit(timeout).guard(client, leak())
 
     /** Takes the lock for writing if it is free. */
-    public suspend fun tryWrite(): Guard? = request("RwLock.tryWrite").guardIfFree(leak())
+    public suspend fun tryWrite(): Guard? = request("RwLock.tryWrite").guardIfFree(client, leak())
 
     override fun toString(): String = "RwLock $name"
 

@@ -18,10 +18,10 @@ public class Semaphore internal constructor(
      * @throws LockTimeoutException if no permit was free in time
      */
     public suspend fun acquire(timeout: Duration = Duration.INFINITE): Guard =
-        request("Semaphore.acquire").limit(timeout).guard(leak())
+        request("Semaphore.acquire").limit(timeout).guard(client, leak())
 
     /** Takes a permit if one is free. */
-    public suspend fun tryAcquire(): Guard? = request("Semaphore.tryAcquire").guardIfFree(leak())
+    public suspend fun tryAcquire(): Guard? = request("Semaphore.tryAcquire").guardIfFree(client, leak())
 
     /** Runs [body] with a permit, as [Guard.hold] does. */
     public suspend fun <T> withPermit(timeout: Duration = Duration.INFINITE, body: suspend CoroutineScope.(Guard) -> T): T =

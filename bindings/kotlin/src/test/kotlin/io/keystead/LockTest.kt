@@ -1,6 +1,8 @@
 package io.keystead
 
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.CoroutineStart
+import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.cancel
@@ -8,6 +10,8 @@ import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.launch
+import kotlinx.coroutines.runBlocking
+import kotlinx.coroutines.withContext
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
 import org.junit.jupiter.api.Assertions.assertNotNull
@@ -16,6 +20,7 @@ import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Assertions.fail
 import org.junit.jupiter.api.Test
 import java.time.Instant
+import java.util.concurrent.CountDownLatch
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.hours
 import kotlin.time.Duration.Companion.milliseconds
@@ -212,6 +217,71 @@ class LockTest(kind: Kind) : Scenarios(kind) {
         assertTrue(thrown.exceptionOrNull() is NumberFormatException)
         client.lock("y").withLock { it.unlock() }
         assertNotNull(other.tryLock("y"))
+    }
+
+    @Test
+    fun a_holder_is_told_when_its_key_is_deleted() = scenario {
+        val guards = listOf(client.rwLock("rw").read(), client.semaphore("s", 2).acquire(), client.election("e").campaign("me"))
+        failure(ErrorKind.LOCK_LOST) {
+            client.lock("x").withLock {
+                other.delete(Keys.all)
+                awaitCancellation()
+            }
+        }
+        guards.forEach { guard -> guard.use { assertEquals(Loss.REVOKED to false, it.lost() to it.held) } }
+    }
+
+    @Test
+    fun a_run_is_told_when_it_is_lost() = scenario {
+        failure(ErrorKind.LOCK_LOST) {
+            client.job("lost", 1.hours).run<Unit> { run ->
+                assertTrue(run.held)
+                other.delete("__jobs/lost")
+                awaitCancellation()
+            }
+        }
+        // A call that waits for the loss does not keep a closed run alive.
+        val run = client.job("closed", 1.hours).start()!!
+        val lost = async(start = CoroutineStart.UNDISPATCHED) { run.lost() }
+        client.get("k")
+        run.close()
+        assertEquals(Loss.REVOKED to false, lost.await() to run.held)
+        until { client.jobs("closed").single().state == JobState.DIED }
+    }
+
+    @Test
+    fun an_outage_does_not_read_as_busy() = scenario {
+        val server = kind.start().closing()
+        val here = server.client().closing()
+        server.kill()
+        launch { failure(ErrorKind.UNAVAILABLE) { here.election("e").campaign("me", 50.milliseconds) } }
+        failure(ErrorKind.UNAVAILABLE) { here.lock("x").lock(50.milliseconds) }
+    }
+
+    @Test
+    fun a_cancelled_body_keeps_its_lock_until_its_thread_has_returned() = scenario {
+        val (began, end) = CompletableDeferred<Guard>() to CountDownLatch(1)
+        val holder = launch {
+            client.lock("x").withLock { guard ->
+                withContext(Dispatchers.IO) {
+                    began.complete(guard)
+                    end.await()
+                }
+            }
+        }
+        val guard = began.await()
+        holder.cancel()
+        repeat(3) { guard.put("data", "mine") }
+        end.countDown()
+        holder.join()
+        assertEquals(0, keys("x/"))
+    }
+
+    @Test
+    fun a_coroutine_without_a_dispatcher_may_block() = scenario {
+        withContext(Dispatchers.Unconfined) {
+            client.lock("x").withLock { guard -> runBlocking { guard.put("data", "mine") } }
+        }
     }
 
     @Test

@@ -2,7 +2,6 @@ package io.keystead.async
 
 import io.keystead.KeyValue
 import io.keystead.LeaderEvent
-import kotlinx.coroutines.future.await
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.CompletionStage
@@ -24,9 +23,9 @@ public class Election internal constructor(private val election: io.keystead.Ele
     public fun campaign(value: String, timeout: Duration? = null): CompletableFuture<Leadership> =
         acquiring("the leadership of \"$name\"") { Leadership(election.campaign(value, timeout.limit())) }
 
-    /** Runs [body] while leading, and resigns when its future has completed. If the leadership is lost, that future is cancelled. */
+    /** Runs [body] while leading, and resigns when its stage has completed, as [Guard.hold] does. */
     public fun <T> lead(value: String, body: Function<Leadership, CompletionStage<T>>): CompletableFuture<T> =
-        future { election.lead(value) { body.apply(Leadership(it)).await() } }
+        future { election.campaign(value).let { it.holdFor { body.apply(Leadership(it)) } } }
 
     /** The current leader's key, with the value that it proclaimed last. The result is null if there is no leader. */
     public fun leader(): CompletableFuture<KeyValue?> = future { election.leader() }

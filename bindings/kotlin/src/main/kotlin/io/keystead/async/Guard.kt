@@ -5,7 +5,6 @@ import io.keystead.Loss
 import io.keystead.PutResult
 import io.keystead.SessionState
 import io.keystead.TxnResult
-import kotlinx.coroutines.future.await
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.CompletionStage
 import java.util.function.Function
@@ -42,9 +41,14 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
     /** Releases the lock. Fails with [io.keystead.LockLostException] if it had been lost. Releasing it again does nothing. */
     public fun unlock(): CompletableFuture<Void?> = done { guard.unlock() }
 
-    /** Runs [body] and releases the lock when its future has completed. If the lock is lost, that future is cancelled. */
-    public fun <T> hold(body: Function<Guard, CompletionStage<T>>): CompletableFuture<T> =
-        future { guard.hold { body.apply(this@Guard).await() } }
+    /**
+     * Runs [body] and releases the lock when its stage has completed, and no earlier: cancelling the returned future, or its timeout, does
+     * not reach the stage.
+     *
+     * If the lock is lost, the stage is cancelled, which does not stop its work. That should check [held], and [close] the guard when it
+     * has stopped. Until then, or until its grace period ends, a lock that an operator takes away is not handed over.
+     */
+    public fun <T> hold(body: Function<Guard, CompletionStage<T>>): CompletableFuture<T> = future { guard.holdFor { body.apply(this) } }
 
     /** Releases the lock in the background. */
     override fun close(): Unit = guard.close()

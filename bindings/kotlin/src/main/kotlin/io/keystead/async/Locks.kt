@@ -1,6 +1,5 @@
 package io.keystead.async
 
-import kotlinx.coroutines.future.await
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.CompletionStage
@@ -27,7 +26,7 @@ public class Lock internal constructor(private val lock: io.keystead.Lock) {
     /** Runs [body] with the lock, as [Guard.hold] does. */
     @JvmOverloads
     public fun <T> withLock(timeout: Duration? = null, body: Function<Guard, CompletionStage<T>>): CompletableFuture<T> =
-        future { lock.withLock(timeout.limit()) { body.apply(Guard(it)).await() } }
+        future { lock.lock(timeout.limit()).let { it.holdFor { body.apply(Guard(it)) } } }
 }
 
 /** A reader-writer lock by name. Use [Guard.hold] to run a function with it. */
@@ -72,5 +71,5 @@ public class Semaphore internal constructor(private val semaphore: io.keystead.S
     /** Runs [body] with a permit, as [Guard.hold] does. */
     @JvmOverloads
     public fun <T> withPermit(timeout: Duration? = null, body: Function<Guard, CompletionStage<T>>): CompletableFuture<T> =
-        future { semaphore.withPermit(timeout.limit()) { body.apply(Guard(it)).await() } }
+        future { semaphore.acquire(timeout.limit()).let { it.holdFor { body.apply(Guard(it)) } } }
 }

@@ -2,6 +2,7 @@ package io.keystead.async
 
 import io.keystead.ClientProcess
 import io.keystead.JobState
+import io.keystead.Loss
 import kotlinx.coroutines.future.await
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
@@ -17,10 +18,12 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
     /**
      * Runs [body] and records how its future completed, unless the job runs already or has run in this period; then the result is null.
      *
-     * An exception is recorded as the exit code 1.
+     * An exception is recorded as the exit code 1. The run lasts until the body's future has completed, also if the returned one is
+     * cancelled or times out. If the run is lost, the body's future is cancelled.
      */
-    public fun <T> run(body: Function<JobRun, CompletionStage<T>>): CompletableFuture<T?> =
-        future { job.run { body.apply(JobRun(it)).await() } }
+    public fun <T> run(body: Function<JobRun, CompletionStage<T>>): CompletableFuture<T?> = future {
+        job.start()?.let { run -> outlastingCancellation(run.place) { run.record { body.apply(JobRun(run)).await() } } }
+    }
 
     /**
      * Starts a run, which the caller must finish. The result is null if the job runs already or has run in this period.
@@ -35,10 +38,16 @@ public class JobRun internal constructor(private val run: io.keystead.JobRun) : 
     /** The output to record. Its last 4 KiB are kept. */
     public var output: String by run::output
 
+    /** Whether this process still has the run to itself, judged by the local clock. */
+    public val held: Boolean get() = run.held
+
     /** Ends the run. If it was not finished, it counts as died. */
     override fun close(): Unit = run.close()
 
     // From here on, bindings/generate writes the code.
+
+    /** Waits until the run is lost or has ended, and returns why. After a loss another process may start the job, so stop its work. */
+    public fun lost(): CompletableFuture<Loss> = future { run.lost() }
 
     /** Records that the run has ended, with its [output] and an exit code, 0 for success. */
     @JvmOverloads

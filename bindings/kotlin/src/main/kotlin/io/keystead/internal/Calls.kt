@@ -3,6 +3,8 @@ package io.keystead.internal
 import io.keystead.internal.uniffi.runMethod
 import io.keystead.internal.uniffi.submitRequests
 import io.keystead.internal.uniffi.waitForReplies
+import kotlinx.coroutines.CancellableContinuation
+import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.ExperimentalCoroutinesApi
 import kotlinx.coroutines.suspendCancellableCoroutine
 import java.nio.ByteBuffer
@@ -10,6 +12,7 @@ import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.atomic.AtomicBoolean
 import java.util.concurrent.atomic.AtomicLong
+import kotlin.coroutines.ContinuationInterceptor
 import kotlin.coroutines.resume
 
 /**
@@ -93,16 +96,25 @@ internal suspend fun Request.done() = reply().throwFailure()
 internal suspend fun Request.released(then: () -> Unit = {}) = suspendCancellableCoroutine<Reply> { continuation ->
     Calls.start(this) { reply ->
         if (!reply.failed) then()
-        continuation.resume(reply)
+        continuation.resumeElsewhere { resume(reply) }
     }
 }.throwFailure()
 
 @OptIn(ExperimentalCoroutinesApi::class)
 private suspend fun Request.reply(): Reply = suspendCancellableCoroutine { continuation ->
     val token = Calls.start(this) { reply ->
-        continuation.resume(reply) { Calls.close(reply.handle) }
+        continuation.resumeElsewhere { resume(reply) { Calls.close(reply.handle) } }
     }
     continuation.invokeOnCancellation { Calls.cancel(token) }
+}
+
+/**
+ * Runs [resume] so that the coroutine does not continue on the thread of the replies. One without a dispatcher would, as in
+ * `suspend fun main`. If it blocked there, no call would end and no holder would learn of a loss.
+ */
+private inline fun <T> CancellableContinuation<T>.resumeElsewhere(crossinline resume: CancellableContinuation<T>.() -> Unit) {
+    val dispatcher = context[ContinuationInterceptor] as? CoroutineDispatcher
+    if (dispatcher?.isDispatchNeeded(context) == true) resume() else Callbacks.coroutineContext.dispatch(context) { resume() }
 }
 
 /** Runs a method that sends nothing, on this thread. */
