@@ -964,8 +964,8 @@ typedef struct ks_lock_options {
    */
   size_t size;
   /**
-   * How long to wait until the lock is free. By default without a limit. After it the call fails with `KS_ERROR_KIND_LOCK_TIMEOUT`, and
-   * certainly holds nothing.
+   * How long to wait until the lock is free. By default without a limit. After it the call fails with `KS_ERROR_KIND_LOCK_TIMEOUT`, or
+   * with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not answer, and certainly holds nothing.
    */
   int64_t timeout_ms;
   /**
@@ -2453,7 +2453,8 @@ void *ks_wait(ks_call *call,
  * Starts a call and returns at once. `callback` gets the result exactly once, unless `ks_cancel` returned true before or the process exits.
  *
  * Callbacks run one after the other on a thread of their own. They may call every function of this library, but one that waits delays the
- * others. `user` is passed to the callback.
+ * others. After ten seconds of that the library logs a warning. If the callback waits without a limit for a lock that this process holds or
+ * is taking, that wait then fails with `KS_ERROR_KIND_FAILED_PRECONDITION`. `user` is passed to the callback.
  *
  * Returns false, with an error, if the call cannot run. Then there is no callback, and the call's handle has ended too.
  */
@@ -2627,6 +2628,18 @@ KS_MUST_USE
 ks_call *ks_job_finish(ks_job_run *run,
                               int32_t exit_code,
                               ks_bytes output);
+
+/**
+ * Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+ */
+ks_state ks_job_run_state(ks_job_run *run);
+
+/**
+ * Waits until the run is lost or finished. After a loss another process may start the job, so stop its work. Result: an `int64_t` with a
+ * `ks_loss`.
+ */
+KS_MUST_USE
+ks_call *ks_job_run_lost(ks_job_run *run);
 
 /**
  * Lists the jobs whose names begin with `prefix`, with their last runs. Result: a `ks_jobs`.

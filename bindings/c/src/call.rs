@@ -2,12 +2,14 @@
 
 use std::ffi::c_void;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use keystead_facade as facade;
 use keystead_facade::locks::Mutex;
-use keystead_facade::{Completions, Error, Op, Result};
+use keystead_facade::{Bytes, Completions, Error, Guard, Op, Result};
 
+use crate::backlog::{self, STALL_SECS};
 use crate::callbacks::{self, Callback, ks_callback};
 use crate::delivery::Delivery;
 use crate::error::{caught, ks_error, now, tell};
@@ -29,6 +31,50 @@ struct Shared {
     /// `None` once it was run.
     prepared: Mutex<Option<Box<dyn Prepared>>>,
     delivery: Delivery,
+    demand: Option<Demand>,
+    /// It was started with a callback.
+    calls_back: AtomicBool,
+    /// It was cancelled to end a deadlock.
+    refused: AtomicBool,
+}
+
+/// The lock, permit or leadership that a call takes.
+pub(crate) struct Demand {
+    pub(crate) name: Bytes,
+    pub(crate) has_timeout: bool,
+}
+
+impl Call {
+    /// Waits for a lock without a limit. On the callback thread, the wait fails if it stalls callbacks that may have to release that lock.
+    fn wait_for_lock(&self, prepared: Box<dyn Prepared>, name: &Bytes) -> Result<*mut c_void> {
+        let (this, wanted) = (self.clone(), name.clone());
+        let give_up = move || {
+            if is_taken_here(&wanted) {
+                this.0.refused.store(true, Ordering::Relaxed);
+                this.0.delivery.cancel();
+            }
+        };
+        let done = backlog::waiting(|| prepared.wait(None, &self.0.delivery), give_up);
+        if done.is_ok() || !self.0.refused.load(Ordering::Relaxed) {
+            return done;
+        }
+        let name = String::from_utf8_lossy(name);
+        Err(Error::deadlock(format!(
+            "this process holds {name:?} or is taking it, and this wait for it has blocked all callbacks and coroutines for \
+             {STALL_SECS} s; take it asynchronously there"
+        )))
+    }
+}
+
+/// Whether this process has a guard of the lock, or a callback that is about to get one.
+fn is_taken_here(name: &Bytes) -> bool {
+    let queue = [name, &b"/"[..]].concat();
+    let holds = |guard: &Guard| !guard.is_released() && guard.key().starts_with(&queue);
+    let takes = |Call(call): &Call| {
+        let same = call.demand.as_ref().is_some_and(|it| it.name == name);
+        same && call.calls_back.load(Ordering::Relaxed)
+    };
+    handles::any(holds) || handles::any(takes)
 }
 
 impl Drop for Shared {
@@ -104,10 +150,26 @@ impl Drop for Running {
 
 /// Makes the handle of a call. A wrong argument makes a call that fails, so that a program looks for errors in one place.
 pub(crate) fn prepare<T: Answer>(call: impl FnOnce() -> Result<facade::Call<T>>) -> *mut ks_call {
-    let call = caught(call).unwrap_or_else(facade::Call::failed);
+    add(caught(call).unwrap_or_else(facade::Call::failed), None)
+}
+
+/// Like [`prepare`], for a call that takes a lock.
+pub(crate) fn prepare_demand<T: Answer>(
+    call: impl FnOnce() -> Result<(facade::Call<T>, Demand)>,
+) -> *mut ks_call {
+    match caught(call) {
+        Ok((call, demand)) => add(call, Some(demand)),
+        Err(error) => add(facade::Call::<T>::failed(error), None),
+    }
+}
+
+fn add<T: Answer>(call: facade::Call<T>, demand: Option<Demand>) -> *mut ks_call {
     handles::add(Call(Arc::new(Shared {
         prepared: Mutex::new(Some(Box::new(call))),
         delivery: Delivery::default(),
+        demand,
+        calls_back: AtomicBool::new(false),
+        refused: AtomicBool::new(false),
     })))
 }
 
@@ -138,7 +200,12 @@ pub unsafe extern "C" fn ks_wait(
     let limit = u64::try_from(timeout_ms).ok().map(Duration::from_millis);
     let done = caught(|| {
         let (running, prepared) = take(call)?;
-        let done = prepared.wait(limit, &running.0.delivery);
+        let done = match &running.0.demand {
+            Some(demand) if limit.is_none() && !demand.has_timeout => {
+                running.wait_for_lock(prepared, &demand.name)
+            }
+            _ => prepared.wait(limit, &running.0.delivery),
+        };
         handles::remove(call.cast());
         done
     });
@@ -150,7 +217,8 @@ pub unsafe extern "C" fn ks_wait(
 /// Starts a call and returns at once. `callback` gets the result exactly once, unless `ks_cancel` returned true before or the process exits.
 ///
 /// Callbacks run one after the other on a thread of their own. They may call every function of this library, but one that waits delays the
-/// others. `user` is passed to the callback.
+/// others. After ten seconds of that the library logs a warning. If the callback waits without a limit for a lock that this process holds or
+/// is taking, that wait then fails with `KS_ERROR_KIND_FAILED_PRECONDITION`. `user` is passed to the callback.
 ///
 /// Returns false, with an error, if the call cannot run. Then there is no callback, and the call's handle has ended too.
 #[unsafe(no_mangle)]
@@ -164,14 +232,15 @@ pub unsafe extern "C" fn ks_start(
         run(call, |prepared, running| {
             let callback = Callback::new(callback, user)?;
             let callbacks = callbacks::thread()?;
+            let Call(shared) = handles::get(call)?;
+            shared.calls_back.store(true, Ordering::Relaxed);
             let permit = Permit::new();
             prepared.start(Box::new(move |settle| {
-                // The thread never ends.
-                let _ = callbacks.send(Box::new(move || {
+                callbacks.queue(move || {
                     permit.run(|| {
                         running.deliver(|| callback.call(settle));
                     });
-                }));
+                });
             }))
         })
     };

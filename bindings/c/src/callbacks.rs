@@ -7,6 +7,7 @@ use std::sync::mpsc::{Sender, channel};
 use keystead_facade::fork::OnePerProcess;
 use keystead_facade::{Error, Result, runtime};
 
+use crate::backlog;
 use crate::call::Settle;
 use crate::error::{ks_error, tell};
 
@@ -42,10 +43,23 @@ impl Callback {
 
 type Job = Box<dyn FnOnce() + Send>;
 
-static THREAD: OnePerProcess<OnceLock<Sender<Job>>> = OnePerProcess::new();
+static THREAD: OnePerProcess<OnceLock<Thread>> = OnePerProcess::new();
+
+/// The queue of the callback thread.
+#[derive(Clone)]
+pub(crate) struct Thread(Sender<Job>);
+
+impl Thread {
+    /// Runs `job` after the earlier ones.
+    pub(crate) fn queue(&self, job: impl FnOnce() + Send + 'static) {
+        backlog::add();
+        // The thread never ends.
+        let _ = self.0.send(Box::new(job));
+    }
+}
 
 /// The callback thread. It starts with the first callback and runs until the process ends.
-pub(crate) fn thread() -> Result<Sender<Job>> {
+pub(crate) fn thread() -> Result<Thread> {
     THREAD.with(|thread| {
         if let Some(known) = thread.get() {
             return Ok(known.clone());
@@ -53,9 +67,9 @@ pub(crate) fn thread() -> Result<Sender<Job>> {
         crate::exit::prepare();
         let (sender, jobs) = channel::<Job>();
         runtime::spawn("keystead-calls", move || {
-            jobs.into_iter().for_each(|job| job())
+            jobs.into_iter().for_each(backlog::run)
         })?;
         // If another thread was faster, the new one ends because its sender is dropped.
-        Ok(thread.get_or_init(|| sender).clone())
+        Ok(thread.get_or_init(|| Thread(sender)).clone())
     })
 }

@@ -10,7 +10,7 @@ use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
-use crate::lock::{ks_guard, ks_lock_options, wanted};
+use crate::lock::{ks_guard, ks_lock_options, prepare_taking, wanted};
 use crate::memory::Arena;
 use crate::records::{Record, answers, ks_kv};
 
@@ -32,14 +32,15 @@ pub unsafe extern "C" fn ks_campaign(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let wanted = wanted(client, name, options)?;
-        let value = value.read()?;
-        let election = wanted
-            .client
-            .election(wanted.name, wanted.session, wanted.ttl);
-        Ok(election.campaign(value, wanted.timeout))
-    })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            let value = value.read()?;
+            let election = wanted
+                .client
+                .election(wanted.name, wanted.session, wanted.ttl);
+            Ok(election.campaign(value, wanted.timeout))
+        })
+    }
 }
 
 /// Changes the value that observers of the election see. No result.

@@ -101,6 +101,12 @@ pub(crate) fn with<H: Handle, T>(handle: *const H, work: impl FnOnce(H::Object) 
     crate::error::caught(|| get(handle).map(work))
 }
 
+/// Whether an object of type `T` meets `condition`, which must not use handles.
+pub(crate) fn any<T: 'static>(condition: impl Fn(&T) -> bool) -> bool {
+    let meets = |entry: &Entry| entry.object.downcast_ref().is_some_and(&condition);
+    OBJECTS.with(|objects| objects.lock().values().any(meets))
+}
+
 /// Ends and removes an object. Returns false for a handle that does not exist.
 pub(crate) fn remove(handle: *const c_void) -> bool {
     let remove = |key| OBJECTS.with(|objects| objects.lock().remove(key));

@@ -9,10 +9,11 @@ use crate::client::ks_client;
 use crate::handles::{self, handle};
 use crate::memory::Arena;
 use crate::records::{Record, answers, answers_with_handle, ks_process, records};
+use crate::session::{ks_state, state_of};
 
 /// A run of a job, which this process has to itself. If it is freed before `ks_job_finish`, or the process ends, the job counts as died.
 pub struct ks_job_run(());
-handle!(ks_job_run => facade::JobRun, "run of a job");
+handle!(ks_job_run => facade::JobRun, "run of a job", facade::JobRun::close);
 answers_with_handle!(facade::JobRun => ks_job_run);
 
 /// The state of a run.
@@ -119,6 +120,19 @@ pub unsafe extern "C" fn ks_job_finish(
 ) -> *mut ks_call {
     // SAFETY: the program passes valid bytes, as the header says.
     prepare(|| unsafe { Ok(handles::get(run)?.finish(exit_code, output.read()?)) })
+}
+
+/// Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_job_run_state(run: *mut ks_job_run) -> ks_state {
+    state_of(handles::with(run, |run| run.state())).into()
+}
+
+/// Waits until the run is lost or finished. After a loss another process may start the job, so stop its work. Result: an `int64_t` with a
+/// `ks_loss`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_job_run_lost(run: *mut ks_job_run) -> *mut ks_call {
+    prepare(|| Ok(handles::get(run)?.lost(None)))
 }
 
 // From here on, bindings/generate writes the code.

@@ -17,6 +17,7 @@
 
 mod arguments;
 mod auth;
+mod backlog;
 mod cache;
 mod call;
 mod callbacks;

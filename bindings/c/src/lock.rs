@@ -6,13 +6,13 @@ use keystead_facade as facade;
 use keystead_facade::{Bytes, Client, Result, Session, arguments};
 
 use crate::arguments::{NO_LEASE, Options, flag, ks_bytes, options, time};
-use crate::call::{in_background, ks_call, prepare};
+use crate::call::{Demand, in_background, ks_call, prepare, prepare_demand};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::kv::{ks_put_options, put};
 use crate::memory::{Arena, result};
-use crate::records::{Record, answers, answers_with_handle, ks_process, records};
+use crate::records::{Answer, Record, answers, answers_with_handle, ks_process, records};
 use crate::session::{ks_loss, ks_session, ks_state, state_of};
 use crate::txn::{ks_txn, transaction};
 
@@ -31,8 +31,8 @@ answers_with_handle!(facade::Guard => ks_guard);
 pub struct ks_lock_options {
     /// `sizeof(ks_lock_options)`.
     pub size: usize,
-    /// How long to wait until the lock is free. By default without a limit. After it the call fails with `KS_ERROR_KIND_LOCK_TIMEOUT`, and
-    /// certainly holds nothing.
+    /// How long to wait until the lock is free. By default without a limit. After it the call fails with `KS_ERROR_KIND_LOCK_TIMEOUT`, or
+    /// with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not answer, and certainly holds nothing.
     pub timeout_ms: i64,
     /// How long the lock outlives a holder that was killed, at least a second. By default ten seconds.
     pub ttl_ms: i64,
@@ -80,6 +80,27 @@ pub(crate) unsafe fn wanted(
             true => Some(Duration::ZERO),
             false => time(given.timeout_ms)?,
         },
+    })
+}
+
+/// Makes the handle of a call that takes a lock.
+///
+/// # Safety
+/// The pointers are valid.
+pub(crate) unsafe fn prepare_taking<T: Answer>(
+    client: *mut ks_client,
+    name: ks_bytes,
+    options: *const ks_lock_options,
+    take: impl FnOnce(Wanted) -> Result<facade::Call<T>>,
+) -> *mut ks_call {
+    prepare_demand(|| {
+        // SAFETY: the caller promises it.
+        let wanted = unsafe { wanted(client, name, options) }?;
+        let demand = Demand {
+            name: wanted.name.clone(),
+            has_timeout: wanted.timeout.is_some(),
+        };
+        Ok((take(wanted)?, demand))
     })
 }
 
@@ -190,10 +211,11 @@ pub unsafe extern "C" fn ks_lock(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let wanted = wanted(client, name, options)?;
-        Ok(wanted.lock().lock(wanted.timeout))
-    })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            Ok(wanted.lock().lock(wanted.timeout))
+        })
+    }
 }
 
 /// Takes a lock if it is free. Result: a `ks_guard`, or NULL without an error.
@@ -204,7 +226,7 @@ pub unsafe extern "C" fn ks_try_lock(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(wanted(client, name, options)?.lock().try_lock()) })
+    unsafe { prepare_taking(client, name, options, |wanted| Ok(wanted.lock().try_lock())) }
 }
 
 /// Takes a reader-writer lock for reading, which other readers may do at the same time. Otherwise like `ks_lock`.
@@ -215,10 +237,11 @@ pub unsafe extern "C" fn ks_read_lock(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let wanted = wanted(client, name, options)?;
-        Ok(wanted.rwlock().read(wanted.timeout))
-    })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            Ok(wanted.rwlock().read(wanted.timeout))
+        })
+    }
 }
 
 /// Takes a reader-writer lock for reading if no writer holds it. Otherwise like `ks_try_lock`.
@@ -229,7 +252,11 @@ pub unsafe extern "C" fn ks_try_read_lock(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(wanted(client, name, options)?.rwlock().try_read()) })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            Ok(wanted.rwlock().try_read())
+        })
+    }
 }
 
 /// Takes a reader-writer lock for writing. Otherwise like `ks_lock`.
@@ -240,10 +267,11 @@ pub unsafe extern "C" fn ks_write_lock(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let wanted = wanted(client, name, options)?;
-        Ok(wanted.rwlock().write(wanted.timeout))
-    })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            Ok(wanted.rwlock().write(wanted.timeout))
+        })
+    }
 }
 
 /// Takes a reader-writer lock for writing if it is free. Otherwise like `ks_try_lock`.
@@ -254,7 +282,11 @@ pub unsafe extern "C" fn ks_try_write_lock(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(wanted(client, name, options)?.rwlock().try_write()) })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            Ok(wanted.rwlock().try_write())
+        })
+    }
 }
 
 /// Takes one of the `permits` of a semaphore. All its users must give the same number. Otherwise like `ks_lock`.
@@ -266,10 +298,11 @@ pub unsafe extern "C" fn ks_acquire(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let wanted = wanted(client, name, options)?;
-        Ok(wanted.semaphore(permits)?.acquire(wanted.timeout))
-    })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            Ok(wanted.semaphore(permits)?.acquire(wanted.timeout))
+        })
+    }
 }
 
 /// Takes a permit of a semaphore if one is free. Otherwise like `ks_try_lock`.
@@ -281,10 +314,11 @@ pub unsafe extern "C" fn ks_try_acquire(
     options: *const ks_lock_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let wanted = wanted(client, name, options)?;
-        Ok(wanted.semaphore(permits)?.try_acquire())
-    })
+    unsafe {
+        prepare_taking(client, name, options, |wanted| {
+            Ok(wanted.semaphore(permits)?.try_acquire())
+        })
+    }
 }
 
 /// Releases a lock or a permit, or resigns a leadership. The handle must still be freed. No result. Releasing it again does nothing.

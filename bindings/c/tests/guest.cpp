@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <cstdio>
+#include <cstdlib>
 #include <thread>
 
 #include <sys/wait.h>
@@ -106,6 +107,43 @@ void one_of_several_threads_cancels_a_call(const Client& client) {
     expect(cancelled == 1);
 }
 
+void a_callback_that_waits_for_the_lock_of_a_later_one_fails(const Client& client) {
+    static std::atomic<bool> warned = false;
+    const auto log = [](void*, ks_log_level, const char* message) {
+        if (std::string_view(message).find("callback thread") != std::string_view::npos) warned = true;
+    };
+    ks_set_log(log, nullptr, KS_LOG_LEVEL_WARNING, nullptr);
+    const auto unexpected = [](const Error& error) { fail(__LINE__, error.what()); };
+    std::promise<ErrorKind> refused;
+    const auto block = [&](auto&&) {
+        // This gets the lock, which its callback would release.
+        client.async().lock("stalled").then([](Lock) {}, unexpected);
+        while (client.locks("stalled").empty()) std::this_thread::sleep_for(1ms);
+        try {
+            const Lock lock = client.lock("stalled");
+        } catch (const Error& error) {
+            refused.set_value(error.kind());
+        }
+    };
+    Running running = client.async().get("k").then(block, unexpected);
+    expect(refused.get_future().get() == ErrorKind::FailedPrecondition);
+    running.cancel();
+    const Lock lock = client.lock("stalled");
+    while (!warned) std::this_thread::sleep_for(1ms);
+    ks_set_log(nullptr, nullptr, 0, nullptr);
+}
+
+void a_lock_that_is_taken_away_is_handed_over_by_its_destructor(const Client& client) {
+    const std::string release = "$KEYSTEAD_BIN --endpoints " + client.endpoints()[0] + " lock --release taken --grace 10m";
+    std::future<int> command;
+    {
+        const Lock lock = client.lock("taken");
+        command = std::async(std::launch::async, [&] { return std::system(release.c_str()); });
+        expect(lock.async().lost().wait(60s) == Loss::Revoked && client.get(lock.key()));
+    }
+    expect(command.wait_for(60s) == std::future_status::ready && command.get() == 0);
+}
+
 /// Says goodbye in its destructor.
 struct Node {
     explicit Node(const std::string& endpoint) : client(connect(endpoint)), lock(client.lock("node")) {
@@ -190,5 +228,7 @@ int main(int count, char** arguments) {
     one_of_several_threads_cancels_a_call(client);
     if (count == 2) return 0;
     revision_zero_is_a_condition(client);
+    a_callback_that_waits_for_the_lock_of_a_later_one_fails(client);
+    a_lock_that_is_taken_away_is_handed_over_by_its_destructor(client);
     the_process_exits_cleanly(arguments[0], server.endpoint());
 }

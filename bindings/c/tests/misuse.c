@@ -124,7 +124,7 @@ static ks_call *random_call(void) {
     static const char *const urls[] = {"http://127.0.0.1:1", "", "\xff", NULL};
     ks_registration_status status = {.registered = chance(2), .revision = integer(), .loss = small()};
     ks_service_endpoints no_endpoints = {.len = chance(2) ? 0 : SIZE_MAX};
-    switch (chance(87)) {
+    switch (chance(88)) {
     case 0: return ks_connect(no_server(), ANY(ks_connect_options));
     case 1: return ks_at(any(), no_server());
     case 2: return chance(50) > 0 ? NULL : ks_close(any());
@@ -197,6 +197,7 @@ static ks_call *random_call(void) {
     case 69: return ks_drain(any(), integer());
     case 70: return ks_resolve_with(any(), bytes(), ANY(ks_resolve_options));
     case 71: return ks_service_list(any(), bytes());
+    case 72: return ks_job_run_lost(any());
     default: return forwarded_call();
     }
 }
@@ -216,7 +217,7 @@ static void ignore_record(void *user, ks_log_level level, const char *message) {
 /* Calls a function that returns at once. */
 static void *random_result(void) {
     ks_server_options no_program = {.size = chance(2) * sizeof no_program, .binary = "/nothing"};
-    switch (chance(49)) {
+    switch (chance(50)) {
     case 0: return ks_namespace(any(), bytes(), &error);
     case 1: return ks_with_options(any(), ANY(ks_call_options), &error);
     case 2: return ks_endpoints(any(), &error);
@@ -265,6 +266,7 @@ static void *random_result(void) {
     case 45: return ks_registration_failure(any(), &error);
     case 46: return ks_resolver_pick_weighted(any(), &error);
     case 47: return ks_resolver_report_failure(any(), text(), &error), NULL;
+    case 48: return ks_job_run_state(any()), NULL;
     default: return ks_cancel(any()), NULL;
     }
 }

@@ -169,7 +169,8 @@ private:
 ///     call.then(on_result, on_error);     callbacks
 ///     co_await call;                      in a coroutine, with C++20
 ///
-/// Callbacks and coroutines run one after the other on a thread of the library. What blocks there delays the others.
+/// Callbacks and coroutines run one after the other on a thread of the library. What blocks there delays the others,
+/// so use `co_await` for every call after the first. `ks_start` says what happens after ten seconds.
 template <class T>
 class [[nodiscard]] Call {
 public:

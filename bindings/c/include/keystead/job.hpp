@@ -1,7 +1,7 @@
 // Jobs that run once in a period.
 #pragma once
 
-#include <keystead/object.hpp>
+#include <keystead/session.hpp>
 
 namespace keystead {
 
@@ -49,6 +49,13 @@ template <class Face>
 class BasicJobRun : public detail::View<ks_job_run> {
 public:
     using View::View;
+
+    State state() const { return static_cast<State>(ks_job_run_state(handle_)); }
+    /// Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+    bool held() const { return state() != State::Lost; }
+
+    /// Waits until the run is lost or finished. After a loss another process may start the job, so stop its work.
+    Returns<Face, Loss> lost() const { return Face::run(ks_job_run_lost(handle_), detail::number<Loss>); }
 
     /// Records the result: the exit code, 0 for success, and the last 4 KiB of the output.
     Returns<Face, void> finish(int exit_code, std::string_view output = {}) const {

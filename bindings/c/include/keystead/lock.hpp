@@ -9,7 +9,7 @@ namespace keystead {
 /// How a lock is taken.
 struct LockOptions {
     /// How long to wait until the lock is free. By default without a limit. After it the call fails with
-    /// `ErrorKind::LockTimeout`, and certainly holds nothing. Zero tries once.
+    /// `ErrorKind::LockTimeout`, or with `ErrorKind::Unavailable` if the cluster did not answer. Zero tries once.
     std::optional<std::chrono::milliseconds> timeout = std::nullopt;
     /// How long the lock outlives a holder that was killed, at least a second. By default ten seconds.
     std::chrono::milliseconds ttl{};

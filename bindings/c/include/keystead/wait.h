@@ -199,6 +199,11 @@ static inline bool ks_wait_job_finish(ks_job_run *run, int32_t exit_code, ks_byt
 }
 
 KS_MUST_USE
+static inline int64_t *ks_wait_job_run_lost(ks_job_run *run, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(int64_t, ks_wait(ks_job_run_lost(run), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_jobs *ks_wait_job_list(ks_client *client, ks_bytes prefix, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_jobs, ks_wait(ks_job_list(client, prefix), wait_ms, error));
 }

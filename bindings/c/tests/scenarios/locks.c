@@ -248,3 +248,30 @@ void a_job_runs_once_in_a_period(void) {
     fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_job_finish(run, 0, t("")));
     fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_job_start(client, t("report"), 0, false));
 }
+
+void a_holder_is_told_when_its_key_is_deleted(void) {
+    ks_guard *lock = ok(ks_lock(client, t("x"), NULL)), *leadership = ok(ks_campaign(client, t("e"), t("me"), NULL));
+    ok(ks_delete(other, ks_prefix(t("")), NULL));
+    check(number(ok(ks_guard_lost(lock))) == KS_LOSS_REVOKED && ks_guard_state(lock) == KS_STATE_LOST);
+    check(number(ok(ks_guard_lost(leadership))) == KS_LOSS_REVOKED);
+}
+
+void a_run_is_told_when_it_is_lost(void) {
+    ks_job_run *run = ok(ks_job_start(client, t("report"), 3600 * 1000, false));
+    check(ks_job_run_state(run) != KS_STATE_LOST);
+    ok(ks_delete(other, ks_key(t("__jobs/report")), NULL));
+    check(number(ok(ks_job_run_lost(run))) == KS_LOSS_REVOKED && ks_job_run_state(run) == KS_STATE_LOST);
+    /* A call that waits for the loss does not keep a freed run alive. */
+    run = ok(ks_job_start(client, t("report"), 3600 * 1000, false));
+    struct heard heard = {0};
+    check(ks_start(ks_job_run_lost(run), hear, &heard, &error) && ks_free(run) && was_heard(&heard, LIMIT_MS));
+    while (job(KS_JOB_STATE_DIED) == NULL) {
+    }
+}
+
+void an_outage_does_not_read_as_busy(void) {
+    ks_server *server = own_server();
+    ks_client *here = connect_to(server);
+    check(ks_server_kill(server, &error));
+    fails(KS_ERROR_KIND_UNAVAILABLE, ks_lock(here, t("x"), OPTIONS(ks_lock_options, .timeout_ms = 50)));
+}

@@ -252,3 +252,23 @@ SCENARIO(a_job_runs_once_in_a_period) {
     }
     until([&] { return last().state == JobState::Died; });
 }
+
+SCENARIO(a_holder_is_told_when_its_key_is_deleted) {
+    const Lock lock = client.lock("x");
+    other.remove(lock.key());
+    expect(lock.async().lost().wait(LIMIT) == Loss::Revoked && !lock.held());
+}
+
+SCENARIO(a_run_is_told_when_it_is_lost) {
+    const std::optional<JobRun> run = client.job("report", 1h);
+    expect(run->held());
+    other.remove("__jobs/report");
+    expect(run->async().lost().wait(LIMIT) == Loss::Revoked && !run->held());
+}
+
+SCENARIO(an_outage_does_not_read_as_busy) {
+    Server server;
+    const Client here = server.client(patient());
+    server.kill();
+    fails(ErrorKind::Unavailable, here.lock("x", {.timeout = 50ms}));
+}
