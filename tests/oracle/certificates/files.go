@@ -16,8 +16,10 @@ import (
 // generator makes one case. It is ordinary except for a few traits.
 type generator struct {
 	*rand.Rand
-	plain  bool
-	traits []string
+	plain bool
+	// damaging makes every other certificate have one damaged extension.
+	damaging bool
+	traits   []string
 }
 
 func pick[T any](g *generator, all ...T) T { return all[g.IntN(len(all))] }

@@ -70,9 +70,20 @@ func (g *generator) algorithm(name string, signer crypto.Signer) ([]byte, crypto
 
 func (g *generator) extensions(name string, isAuthority bool) (all [][]byte) {
 	yes := tagged(1, []byte{0xff})
+	damaged := 0
+	if g.damaging && g.IntN(2) == 0 {
+		damaged = pick(g, 14, 15, 17, 17, 19, 30, 30, 30, 31, 32, 33, 35, 36, 37, 54, authorityAccess)
+	}
 	add := func(id int, usual []byte, others ...[]byte) {
-		if value := vary(g, fmt.Sprint(name, " extension ", id), usual, others...); value != nil {
-			all = append(all, sequence(oid(2, 5, 29, id), pick(g, nil, yes), tagged(4, value)))
+		identifier, critical := oid(2, 5, 29, id), pick(g, nil, yes)
+		if id == authorityAccess {
+			identifier = oid(1, 3, 6, 1, 5, 5, 7, 1, 1)
+		}
+		if id == damaged {
+			values := slices.DeleteFunc(append(others, usual), func(value []byte) bool { return value == nil })
+			all = append(all, g.damagedExtension(name, identifier, pick(g, nil, critical), pick(g, values...)))
+		} else if value := vary(g, fmt.Sprint(name, " extension ", id), usual, others...); value != nil {
+			all = append(all, sequence(identifier, critical, tagged(4, value)))
 		}
 	}
 	dns, email, uri := func(s string) []byte { return text(0x82, s) }, func(s string) []byte { return text(0x81, s) }, func(s string) []byte { return text(0x86, s) }
@@ -107,7 +118,29 @@ func (g *generator) extensions(name string, isAuthority bool) (all [][]byte) {
 	add(32, pick(g, nil, sequence(policy)), sequence(sequence(oid(2, 5, 29, 32, 0))), sequence(policy, policy))
 	add(pick(g, 14, 99, 19), nil, tagged(4, []byte{1}))
 	add(31, nil, sequence(sequence(tagged(0xa0, tagged(0xa0, uri("http://ca.test/crl"))))))
+	add(35, nil, sequence(text(0x80, "\x01")))
+	add(authorityAccess, nil, sequence(sequence(oid(1, 3, 6, 1, 5, 5, 7, 48, 1), uri("http://ca.test/ocsp"))))
 	return all
+}
+
+// authorityAccess stands for the one extension whose identifier does not begin with 2.5.29.
+const authorityAccess = 1
+
+// damagedExtension damages the value of an extension, or sometimes the bytes around it.
+func (g *generator) damagedExtension(name string, identifier, critical, value []byte) []byte {
+	damage := func(whole []byte) []byte {
+		at := g.IntN(len(whole))
+		one := []byte{pick(g, whole[at]^1<<g.IntN(8), whole[at]+1, whole[at]-1, 0, 0xff)}
+		before, after := whole[:at], whole[at+1:]
+		changed := slices.Concat(before, one, after)
+		return pick(g, changed, changed, changed, changed, before, slices.Concat(before, after), slices.Concat(whole, one))
+	}
+	extension := sequence(identifier, critical, tagged(4, damage(value)))
+	if g.IntN(5) == 0 {
+		extension = damage(sequence(identifier, critical, tagged(4, value)))
+	}
+	g.traits = append(g.traits, fmt.Sprintf("%s damaged %x", name, extension))
+	return extension
 }
 
 var keys = map[string]crypto.Signer{}

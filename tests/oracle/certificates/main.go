@@ -32,6 +32,7 @@ func main() {
 	seed := flag.Uint64("seed", 1, "determines all choices, but not the keys")
 	cases := flag.Uint64("cases", 100, "how many cases to make")
 	directory := flag.String("directory", ".", "where to write the files")
+	damaging := flag.Bool("damaging", false, "damage the extensions of certificates")
 	flag.Parse()
 	check(os.Chdir(*directory))
 	own := (&generator{Rand: rand.New(rand.NewPCG(0, 0)), plain: true}).issue(nil, "own", false)
@@ -39,7 +40,7 @@ func main() {
 	check(os.WriteFile("own.key", block("PRIVATE KEY", pkcs8(own.key)), 0o600))
 	listener := must(net.Listen("unix", "etcd-socket"))
 	for number := range *cases {
-		g := &generator{Rand: rand.New(rand.NewPCG(*seed, number))}
+		g := &generator{Rand: rand.New(rand.NewPCG(*seed, number)), damaging: *damaging}
 		v := verdict{Shown: pick(g, "client", "client", "client", "server", "server", "files")}
 		show := func(net.Conn) {}
 		var err error

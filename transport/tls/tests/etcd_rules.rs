@@ -33,21 +33,56 @@ const CAUSES: [&str; 10] = [
 
 #[tokio::test]
 async fn certificates_and_keys_are_judged_as_by_etcd() {
-    let Some(program) = oracle("certificates") else {
+    let cases = times("KEYSTEAD_CERTIFICATES", 800, 30_000);
+    let Some(tally) = compare(cases, &[], &ON_PURPOSE).await else {
         return;
     };
+    let is_named = |cause: &&str| tally.refusals.iter().any(|error| error.contains(cause));
+    let unnamed: Vec<_> = CAUSES.iter().filter(|cause| !is_named(cause)).collect();
+    assert!(unnamed.is_empty(), "no refusal said {unnamed:?}");
+    assert!(tally.admitted > cases / 5 && tally.refusals.len() as u64 > cases / 5);
+    assert!(tally.on_purpose < cases / 10);
+}
+
+#[tokio::test]
+async fn a_damaged_extension_that_etcd_refuses_is_refused() {
+    let cases = times("KEYSTEAD_CERTIFICATES", 800, 30_000);
+    let on_purpose = [&ON_PURPOSE[..], &["is malformed"]].concat();
+    let Some(tally) = compare(cases, &["-damaging"], &on_purpose).await else {
+        return;
+    };
+    let malformed = tally
+        .refusals
+        .iter()
+        .filter(|it| it.contains("is malformed"));
+    assert!(tally.admitted > cases / 10 && malformed.count() as u64 > cases / 5);
+    assert!(tally.on_purpose < cases / 10);
+}
+
+/// The verdicts on all cases of a run.
+#[derive(Default)]
+struct Tally {
+    admitted: u64,
+    /// This crate's errors for the cases that both refuse.
+    refusals: Vec<String>,
+    /// The cases that only etcd admits.
+    on_purpose: u64,
+}
+
+/// Fails if the verdicts differ, unless this crate refuses with words of `on_purpose`. Returns None without the oracle.
+async fn compare(cases: u64, flags: &[&str], on_purpose: &[&str]) -> Option<Tally> {
+    let program = oracle("certificates")?;
     let directory = tempfile::tempdir().expect("a directory");
     let listener = UnixListener::bind(directory.path().join("socket")).expect("a socket");
-    let cases = times("KEYSTEAD_CERTIFICATES", 800, 30_000);
     let mut generator = Command::new(program)
         .args([format!("-seed={}", seed()), format!("-cases={cases}")])
+        .args(flags)
         .arg("-directory")
         .arg(directory.path())
         .stdout(Stdio::piped())
         .spawn()
         .expect("the generator starts");
-    let (mut admitted, mut refused, mut on_purpose, mut different) = (0, 0, 0, Vec::new());
-    let mut unnamed = CAUSES.to_vec();
+    let (mut tally, mut different) = (Tally::default(), Vec::new());
     for line in BufReader::new(generator.stdout.take().expect("a pipe")).lines() {
         let case: Value = serde_json::from_str(&line.expect("a line")).expect("JSON");
         let (socket, _) = listener.accept().expect("the generator connects");
@@ -57,28 +92,29 @@ async fn certificates_and_keys_are_judged_as_by_etcd() {
             verdict.map_err(|error| error.to_string()),
         ) {
             (true, Ok(user)) if user.as_ref().is_none_or(|user| case["user"] == **user) => {
-                admitted += 1
+                tally.admitted += 1
             }
-            (false, Err(error)) => {
-                unnamed.retain(|cause| !error.contains(cause));
-                refused += 1;
-            }
-            (true, Err(error)) if ON_PURPOSE.iter().any(|words| error.contains(words)) => {
-                on_purpose += 1
+            (false, Err(error)) => tally.refusals.push(error),
+            (true, Err(error)) if on_purpose.iter().any(|words| error.contains(words)) => {
+                tally.on_purpose += 1
             }
             (_, verdict) => different.push(format!("{verdict:?} for {case}")),
         }
     }
     assert!(generator.wait().expect("it ends").success());
-    println!("both admit {admitted}, both refuse {refused}, {on_purpose} are refused on purpose");
+    println!(
+        "both admit {}, both refuse {}, {} are refused on purpose",
+        tally.admitted,
+        tally.refusals.len(),
+        tally.on_purpose
+    );
     assert!(
         different.is_empty(),
         "{} differ:\n{}",
         different.len(),
         different.join("\n")
     );
-    assert!(unnamed.is_empty(), "no refusal said {unnamed:?}");
-    assert!(admitted > cases / 5 && refused > cases / 5 && on_purpose < cases / 10);
+    Some(tally)
 }
 
 /// Returns the user of an admitted client.

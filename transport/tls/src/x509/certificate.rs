@@ -64,7 +64,7 @@ impl Certificate {
         }
         let extensions = match parsed.version() {
             X509Version::V1 | X509Version::V2 => None,
-            X509Version::V3 => Some(Extensions::parse(parsed.extensions())?),
+            X509Version::V3 => Some(Extensions::parse(parsed.tbs_certificate.as_ref())?),
             _ => return Err(malformed("its version is unknown")),
         };
         Ok(Self {

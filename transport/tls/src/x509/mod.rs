@@ -1,11 +1,12 @@
 //! Judges certificates by the rules of Go's `crypto/x509`, which etcd uses. It must never accept what Go refuses;
 //! `tests/etcd_rules.rs` compares the two.
 //!
-//! x509-parser decodes, and rustls's algorithms verify signatures. webpki cannot build the chains: it checks nothing
-//! about a trusted certificate, and refuses kinds that etcd's users have, such as version 1.
+//! x509-parser and der decode, and rustls's algorithms verify signatures. webpki cannot build the chains: it checks
+//! nothing about a trusted certificate, and refuses kinds that etcd's users have, such as version 1.
 
 mod certificate;
 pub(crate) mod chain;
+mod element;
 mod extensions;
 mod key;
 mod name_constraints;

@@ -2,9 +2,8 @@
 
 use std::net::IpAddr;
 
-use x509_parser::extensions::{self, GeneralName, GeneralSubtree};
-
-use super::names::{AlternativeName, consists_of, ip_address, is_domain, uri_host};
+use super::element::Element;
+use super::names::{AlternativeName, GeneralName, consists_of, ip_address, is_domain, uri_host};
 
 #[derive(Debug)]
 pub(super) struct NameConstraints {
@@ -32,25 +31,24 @@ enum Subtree {
 
 impl NameConstraints {
     /// Returns None if the constraints are invalid.
-    pub(super) fn parse(given: &extensions::NameConstraints<'_>) -> Option<Self> {
+    pub(super) fn parse(given: Element<'_>) -> Option<Self> {
         let mut is_understood = true;
-        let mut subtrees = |given: &Option<Vec<GeneralSubtree<'_>>>| {
+        let mut subtrees = |given: Option<Element<'_>>| {
             let mut all = Vec::new();
-            for subtree in given.iter().flatten() {
-                match &subtree.base {
-                    GeneralName::DNSName(name) => all.push(Subtree::Dns(domain(name)?)),
-                    GeneralName::IPAddress(bytes) => all.push(network(bytes)?),
-                    GeneralName::RFC822Name(name) => all.push(mailboxes(name)?),
-                    GeneralName::URI(name) if name.parse::<IpAddr>().is_ok() => return None,
-                    GeneralName::URI(name) => all.push(Subtree::Uri(domain(name)?)),
-                    GeneralName::Invalid(..) => return None,
-                    _ => is_understood = false,
+            for subtree in Element::all(given.map_or(&[], |list| list.content))? {
+                match GeneralName::parse(*subtree.sequence()?.first()?)? {
+                    GeneralName::Dns(name) => all.push(Subtree::Dns(domain(name)?)),
+                    GeneralName::Address(bytes) => all.push(network(bytes)?),
+                    GeneralName::Email(name) => all.push(mailboxes(name)?),
+                    GeneralName::Uri(name) if name.parse::<IpAddr>().is_ok() => return None,
+                    GeneralName::Uri(name) => all.push(Subtree::Uri(domain(name)?)),
+                    GeneralName::Other => is_understood = false,
                 }
             }
             Some(all)
         };
-        let permitted = subtrees(&given.permitted_subtrees)?;
-        let excluded = subtrees(&given.excluded_subtrees)?;
+        let [permitted, excluded] = given.fields([0xa0, 0xa1])?;
+        let (permitted, excluded) = (subtrees(permitted)?, subtrees(excluded)?);
         let is_empty = permitted.is_empty() && excluded.is_empty() && is_understood;
         (!is_empty).then_some(Self {
             permitted,

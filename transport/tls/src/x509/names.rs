@@ -3,9 +3,8 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
-use x509_parser::extensions::GeneralName;
-
 use super::certificate::Certificate;
+use super::element::Element;
 use super::refusal::{Cause, Refusal};
 
 /// A name of one of the kinds that Go reads.
@@ -19,20 +18,43 @@ pub(super) enum AlternativeName {
 
 impl AlternativeName {
     /// Returns None if a name is invalid. Names of other kinds are left out.
-    pub(super) fn parse_all(all: &[GeneralName<'_>]) -> Option<Vec<Self>> {
-        let ascii = |text: &str| text.is_ascii().then(|| text.to_owned());
+    pub(super) fn parse_all(list: Element<'_>) -> Option<Vec<Self>> {
         let mut names = Vec::new();
-        for name in all {
-            names.push(match name {
-                GeneralName::DNSName(name) => Self::Dns(ascii(name)?),
-                GeneralName::IPAddress(bytes) => Self::Address(ip_address(bytes)?),
-                GeneralName::RFC822Name(name) => Self::Email(ascii(name)?),
-                GeneralName::URI(uri) => Self::Uri(uri_host(uri).and(ascii(uri))?),
-                GeneralName::Invalid(..) => return None,
-                _ => continue,
+        for name in list.sequence()? {
+            names.push(match GeneralName::parse(name)? {
+                GeneralName::Dns(name) => Self::Dns(name.to_owned()),
+                GeneralName::Address(bytes) => Self::Address(ip_address(bytes)?),
+                GeneralName::Email(name) => Self::Email(name.to_owned()),
+                GeneralName::Uri(uri) => Self::Uri(uri_host(uri).map(|_| uri.to_owned())?),
+                GeneralName::Other => continue,
             });
         }
         Some(names)
+    }
+}
+
+/// A name as it is written, in a list of alternative names or in a constraint.
+pub(super) enum GeneralName<'a> {
+    Dns(&'a str),
+    Address(&'a [u8]),
+    Email(&'a str),
+    Uri(&'a str),
+    /// One of the five kinds that Go does not read.
+    Other,
+}
+
+impl<'a> GeneralName<'a> {
+    /// Returns None for a tag that no kind of name has, and for text that is not ASCII.
+    pub(super) fn parse(name: Element<'a>) -> Option<Self> {
+        let ascii = || str::from_utf8(name.content).ok().filter(|it| it.is_ascii());
+        match name.tag {
+            0x81 => ascii().map(Self::Email),
+            0x82 => ascii().map(Self::Dns),
+            0x86 => ascii().map(Self::Uri),
+            0x87 => Some(Self::Address(name.content)),
+            0x88 | 0xa0 | 0xa3..=0xa5 => Some(Self::Other),
+            _ => None,
+        }
     }
 }
 
