@@ -4,6 +4,8 @@
 //! The public functions state what holds on every system. `linux.rs` and `macos.rs` make the calls, under the same names and
 //! in the same order. `portable.rs` holds the parts of `macos.rs` that are plain POSIX, so that Linux can test them.
 
+#[cfg(target_os = "linux")]
+mod cgroup;
 mod clock;
 mod files;
 mod locked_pages;
@@ -23,7 +25,7 @@ pub use files::{
     reserve, sync_all, sync_data, sync_dir,
 };
 pub use locked_pages::LockedPages;
-pub use memory::reuse_freed_memory;
+pub use memory::{limit_heaps, memory_bytes, reuse_freed_memory};
 pub use process::{
     lower_priority, major_faults, open_file_limit, process_usage, raise_open_file_limit,
     stop_with_this_thread,

@@ -21,6 +21,7 @@ use rustix::process::{
 };
 use rustix::time::{ClockId, clock_gettime};
 
+pub use crate::cgroup::memory_limit_bytes;
 use crate::usage::ProcessUsage;
 
 pub const SYNCHRONOUS_WRITES_ARE_DURABLE: bool = true;

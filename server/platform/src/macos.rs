@@ -91,6 +91,11 @@ pub fn read_ahead(file: &File, offset: u64, size_bytes: u64) -> io::Result<()> {
 /// APFS has no such switch.
 pub fn overwrite_in_place(_: &Path) {}
 
+/// macOS has no containers.
+pub fn memory_limit_bytes() -> Option<u64> {
+    None
+}
+
 /// The hard limit is usually "unlimited", but the kernel enforces this one.
 pub fn most_open_files() -> Option<u64> {
     let mut files: c_int = 0;

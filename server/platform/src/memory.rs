@@ -1,15 +1,43 @@
-//! The memory that the system's allocator keeps for reuse.
+//! The memory that this process may use, and what the system's allocator keeps of it for reuse.
 
 use std::hint::black_box;
 
+use crate::os;
+
 /// Above a flush transaction of large rows, which LMDB allocates row by row and frees at its commit.
 const REUSED_BYTES: usize = 8 << 20;
+
+/// The memory that this process may use: the machine's, or the limit of its container if that is lower.
+pub fn memory_bytes() -> u64 {
+    // SAFETY: the call takes no pointer.
+    let pages = unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) };
+    let page_bytes = rustix::param::page_size() as u64;
+    let of_machine = u64::try_from(pages).map_or(u64::MAX, |pages| pages * page_bytes);
+    os::memory_limit_bytes().map_or(of_machine, |limit| limit.min(of_machine))
+}
+
+/// Makes all threads share at most `heaps` heaps. Call it before they start.
+///
+/// glibc creates up to eight heaps for each core, and what is freed in one serves no other. So each heap could keep as much
+/// as the whole process needs at once. The operator's own setting stays, and other allocators are not affected.
+pub fn limit_heaps(heaps: usize) {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let is_tuned = std::env::var_os("MALLOC_ARENA_MAX").is_some()
+        || std::env::var("GLIBC_TUNABLES").is_ok_and(|it| it.contains("arena_max"));
+    if heaps < 8 * cores && !is_tuned {
+        #[cfg(target_env = "gnu")]
+        // SAFETY: the call takes no pointer, and locks the allocator.
+        unsafe {
+            libc::mallopt(libc::M_ARENA_MAX, heaps.max(1) as libc::c_int);
+        }
+    }
+}
 
 /// Makes the allocator reuse up to some megabytes of freed memory in each thread.
 ///
 /// glibc returns freed memory to the kernel from 128 KiB on, so each large row would cause a page fault for each of its
 /// pages. When a larger block is freed, it raises that limit to twice the block's size: see `M_MMAP_THRESHOLD` in
-/// mallopt(3). Calling `mallopt` would end that adjustment and override the operator's `GLIBC_TUNABLES`. With other
+/// mallopt(3). Setting it with `mallopt` would end that adjustment and override the operator's `GLIBC_TUNABLES`. With other
 /// allocators this function has no effect.
 pub fn reuse_freed_memory() {
     drop(black_box(Vec::<u8>::with_capacity(REUSED_BYTES)));
