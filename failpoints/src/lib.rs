@@ -35,6 +35,8 @@ pub enum Failpoint {
     LoseHandoverEvent,
     /// A progress notification names a revision whose events were not sent to all watchers of the stream.
     ProgressTooEarly,
+    /// A client that has stalled keeps its memory while other calls wait for it.
+    KeepStalledClient,
     /// A compaction removes the tombstone at exactly its revision.
     DropCompactionTombstone,
     /// A follower revokes leases by its own clock.
@@ -101,7 +103,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 41] = [
+    pub const ALL: [Failpoint; 42] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -112,6 +114,7 @@ impl Failpoint {
         Failpoint::SkipRowChecksum,
         Failpoint::LoseHandoverEvent,
         Failpoint::ProgressTooEarly,
+        Failpoint::KeepStalledClient,
         Failpoint::DropCompactionTombstone,
         Failpoint::RevokeAsFollower,
         Failpoint::KeepOldDeadlines,
@@ -158,6 +161,7 @@ impl Failpoint {
             Failpoint::SkipRowChecksum => "skip_row_checksum",
             Failpoint::LoseHandoverEvent => "lose_handover_event",
             Failpoint::ProgressTooEarly => "progress_too_early",
+            Failpoint::KeepStalledClient => "keep_stalled_client",
             Failpoint::DropCompactionTombstone => "drop_compaction_tombstone",
             Failpoint::RevokeAsFollower => "revoke_as_follower",
             Failpoint::KeepOldDeadlines => "keep_old_deadlines",

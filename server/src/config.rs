@@ -16,6 +16,7 @@ use keystead_tls as tls;
 pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
+use crate::budget;
 use crate::follower::Follower;
 
 /// The etcd release that this member behaves like and reports by default.
@@ -90,6 +91,8 @@ pub struct Config {
     pub max_txn_ops: usize,
     /// The largest request in bytes, measured as a log entry.
     pub max_request_bytes: usize,
+    /// The memory for requests, answers and events in flight. With 0 it follows from the memory of the container or machine.
+    pub memory_budget_bytes: usize,
     /// The most concurrent streams on one connection.
     pub max_concurrent_streams: u32,
     /// How often an idle watch gets a progress notification, if it asked for them.
@@ -231,6 +234,22 @@ impl Config {
         self.max_request_bytes + MESSAGE_OVERHEAD_BYTES
     }
 
+    /// Chooses the memory budget if none is set. Beside a small one, the buffers that have their default sizes shrink.
+    pub(crate) fn fit_to_memory(&mut self, memory_bytes: u64) {
+        if self.memory_budget_bytes == 0 {
+            self.memory_budget_bytes = budget::default_bytes(memory_bytes);
+        }
+        let (budget_bytes, defaults) = (self.memory_budget_bytes, default_consensus());
+        let consensus = &mut self.consensus;
+        if consensus.ring_bytes == defaults.ring_bytes {
+            consensus.ring_bytes = defaults.ring_bytes.min(budget_bytes / 4);
+        }
+        if consensus.unflushed_limit_bytes == defaults.unflushed_limit_bytes {
+            let most_bytes = budget_bytes as u64 / 2;
+            consensus.unflushed_limit_bytes = defaults.unflushed_limit_bytes.min(most_bytes);
+        }
+    }
+
     /// The shortest TTL of a lease: one and a half election timeouts, rounded up to whole
     /// heartbeats and then to whole seconds.
     pub fn min_lease_ttl_secs(&self) -> i64 {
@@ -283,6 +302,7 @@ impl Default for Config {
             quota_bytes: Some(DEFAULT_QUOTA_BYTES),
             max_txn_ops: 128,
             max_request_bytes: 1_572_864,
+            memory_budget_bytes: 0,
             max_concurrent_streams: u32::MAX,
             watch_progress_interval: Duration::from_secs(600),
             auto_compaction: AutoCompaction::Off,

@@ -43,6 +43,12 @@ impl GrpcStatus {
     /// The health service does not know the requested service.
     pub const UNKNOWN_HEALTH_SERVICE: Self = Self::of(Code::NotFound, "unknown service");
 
+    /// The client has stopped in the middle of a large request.
+    pub const STALLED_REQUEST: Self = Self::of(
+        Code::ResourceExhausted,
+        "etcdserver: too many requests wait for memory, and this one has stopped arriving",
+    );
+
     /// A unary call has no message.
     pub const NO_MESSAGE: Self = Self::of(Code::Unknown, "EOF");
     /// A call that is answered with a stream has no message.
@@ -319,6 +325,10 @@ impl From<Refusal> for GrpcStatus {
             // etcd has no such error. The operator needs the text in the client's output as well as
             // in the log.
             Refusal::Storage(_) => Self::new(Code::Unknown, format!("etcdserver: {refusal}")),
+            // Clients know "message larger than max" from gRPC's own limit.
+            Refusal::AnswerTooLarge { .. } | Refusal::AnswerDropped { .. } => {
+                Self::new(Code::ResourceExhausted, format!("etcdserver: {refusal}"))
+            }
             Refusal::NotUnderstood(_) => {
                 Self::new(Code::FailedPrecondition, format!("etcdserver: {refusal}"))
             }

@@ -16,6 +16,7 @@ macro_rules! failpoint {
 
 mod apply_observer;
 pub mod auth;
+pub mod budget;
 mod compactor;
 pub mod config;
 mod corruption;

@@ -18,11 +18,13 @@ use prost::Message;
 use tokio::sync::watch;
 
 use crate::auth::{Caller, Passwords, Tokens};
+use crate::budget::Budget;
 use crate::config::Config;
 use crate::header::Headers;
 use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
 use crate::readers::Readers;
+use crate::watch::SharedEvents;
 
 /// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this
 /// one does.
@@ -40,6 +42,10 @@ pub struct LocalMember {
     pub consensus: Consensus,
     /// Runs the reads that are large or may wait for the disk.
     pub(crate) readers: Readers,
+    /// The memory for requests, answers and events in flight.
+    pub(crate) budget: Budget,
+    /// The large events that the watchers of all shards share.
+    pub(crate) shared_events: SharedEvents,
     /// Verifies the tokens of clients.
     pub(crate) tokens: Arc<Tokens>,
     /// The counters of the server.
@@ -75,7 +81,7 @@ impl LocalMember {
         self.headers.at(self.reader.store().current())
     }
 
-    /// Reads a range of the applied state, on a reader thread if it may wait for the disk.
+    /// Reads a few keys of the applied state, on a reader thread if it may wait for the disk.
     pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeAnswer, Refusal> {
         let store = self.reader.store().clone();
         let read = move || range::range(&store, &request);

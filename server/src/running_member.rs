@@ -23,6 +23,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::apply_observer::ApplyObserver;
 use crate::auth::{Passwords, PeerPort, Tokens};
+use crate::budget::{Budget, GRPC_COPIES};
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::header::Headers;
 use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations};
@@ -34,13 +35,15 @@ use crate::readers::Readers;
 use crate::service::{Services, rpcs};
 use crate::snapshot::{RestoreError, adopt};
 use crate::standby::Standby;
-use crate::watch::{HubQueue, Publisher};
+use crate::watch::{HubQueue, Publisher, SharedEvents};
 use crate::{compactor, corruption, member_attributes, open_files};
 
 /// How long open calls may continue after the member was asked to stop.
 const DRAIN: Duration = Duration::from_secs(2);
 /// By how much the first segment of a log is smaller than the largest, so that a new member needs little disk space.
 const FIRST_SEGMENT_PART: u64 = 64;
+/// The allocator gets one heap for this much of the memory budget.
+const BUDGET_PER_HEAP_BYTES: usize = 128 << 20;
 /// How often to remove expired tokens.
 const SWEEP: Duration = Duration::from_secs(1);
 /// The protocols that clients can choose over TLS, the preferred one first.
@@ -127,10 +130,10 @@ impl RunningMember {
     /// # Errors
     /// See [`StartError`]. Nothing is left running.
     pub fn start(
-        config: Config,
+        mut config: Config,
         mut interrupted: watch::Receiver<bool>,
     ) -> Result<Self, StartError> {
-        keystead_platform::reuse_freed_memory();
+        let budget = plan_memory(&mut config);
         for certificate in &config.self_signed {
             let made = certificate.ensure();
             made.map_err(|error| StartError::Tls("the generated certificate", error))?;
@@ -189,7 +192,7 @@ impl RunningMember {
         });
         let (peers, _peer_files) = peers.for_peers();
         let (consensus, reader) = Consensus::start(
-            raft_config(&config, bootstrap, peer_tls),
+            raft_config(&config, &budget, bootstrap, peer_tls),
             peers,
             observer.clone(),
         )?;
@@ -218,6 +221,8 @@ impl RunningMember {
             headers,
             reader,
             readers: Readers::new(),
+            shared_events: SharedEvents::new(budget.events.clone()),
+            budget,
             consensus: consensus.clone(),
             was_current: AtomicBool::new(false),
             stopping,
@@ -294,6 +299,17 @@ impl Removal {
     }
 }
 
+/// Fits the configuration and the allocator to the memory that the member may use.
+fn plan_memory(config: &mut Config) -> Budget {
+    let memory_bytes = keystead_platform::memory_bytes();
+    config.fit_to_memory(memory_bytes);
+    let budget_bytes = config.memory_budget_bytes;
+    tracing::info!(budget_bytes, memory_bytes, "the memory budget");
+    keystead_platform::limit_heaps(budget_bytes / BUDGET_PER_HEAP_BYTES);
+    keystead_platform::reuse_freed_memory();
+    Budget::new(budget_bytes, config.max_message_bytes())
+}
+
 fn listen(config: &Config, addresses: &[Listen], flag: &'static str) -> Result<Bound, StartError> {
     bind(addresses, config.share_ports).map_err(|(address, error)| StartError::Listen {
         address,
@@ -302,9 +318,15 @@ fn listen(config: &Config, addresses: &[Listen], flag: &'static str) -> Result<B
     })
 }
 
-fn raft_config(config: &Config, bootstrap: Bootstrap, tls: Option<PeerTls>) -> raft::Config {
+fn raft_config(
+    config: &Config,
+    budget: &Budget,
+    bootstrap: Bootstrap,
+    tls: Option<PeerTls>,
+) -> raft::Config {
     let limits = Limits {
         quota_bytes: config.quota_bytes.unwrap_or(-1),
+        answer_bytes: Some(budget.largest_answer_bytes(GRPC_COPIES)),
     };
     let placed = raft::Config::at(&config.data_dir, bootstrap.identity, limits);
     let segment_bytes = config.consensus.wal_segment_bytes;
@@ -373,6 +395,7 @@ fn start_shards(
         max_concurrent_streams: config.max_concurrent_streams,
         keepalive: config.keepalive,
         drain: DRAIN,
+        budget: member.budget.clone(),
     };
     let stopping = member.stopping.clone();
     StartShards {

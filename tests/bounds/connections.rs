@@ -21,7 +21,7 @@ use crate::conformance::requests::put;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection without the limits that gRPC clients have.
-async fn connect(server: &Server) -> SendRequest<Bytes> {
+pub(super) async fn connect(server: &Server) -> SendRequest<Bytes> {
     let socket = TcpStream::connect(server.address()).await;
     let (requests, connection) = h2::client::Builder::new()
         .data_frame_budget(64 << 20)
@@ -33,7 +33,7 @@ async fn connect(server: &Server) -> SendRequest<Bytes> {
 }
 
 /// Starts a call. Returns the future response and the stream for the request body.
-async fn open(
+pub(super) async fn open(
     requests: &mut SendRequest<Bytes>,
     path: &str,
 ) -> (h2::client::ResponseFuture, SendStream<Bytes>) {
@@ -51,7 +51,7 @@ async fn open(
     ready.send_request(head, false).expect("a stream")
 }
 
-fn framed(message: &impl Message) -> Bytes {
+pub(super) fn framed(message: &impl Message) -> Bytes {
     let payload = message.encode_to_vec();
     let length = u32::try_from(payload.len()).expect("a small message");
     [&[0][..], &length.to_be_bytes(), &payload].concat().into()

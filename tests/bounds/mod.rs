@@ -1,7 +1,9 @@
 //! Memory and disk space stay bounded with badly behaved clients: a watcher that never reads, a writer that never
 //! pauses, hundreds of idle connections.
 
+mod budget;
 mod connections;
+mod container;
 mod writers;
 
 use std::fs;
@@ -12,7 +14,7 @@ use futures::StreamExt;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{CompactionRequest, WatchRequest};
-use keystead_tests::{Kind, Server, Session, Unary};
+use keystead_tests::{Kind, Server, Session, Unary, http};
 use prost::Message;
 
 use crate::conformance::requests::{put, watch};
@@ -32,6 +34,30 @@ fn anonymous_bytes(pid: u32) -> u64 {
         .parse::<u64>()
         .expect("a number")
         * 1024
+}
+
+/// The value of a series of `/metrics`.
+async fn metric(server: &Server, series: &str) -> u64 {
+    let metrics = http(server.address(), http::Request::get("/metrics"), "").await;
+    let metrics = metrics.text().await;
+    let value = metrics.lines().find_map(|it| it.strip_prefix(series));
+    let value = value.expect("the series exists").trim().parse::<f64>();
+    value.expect("a number") as u64
+}
+
+fn key(number: usize) -> String {
+    format!("k{number:05}")
+}
+
+/// Writes `keys` keys with values of [`VALUE_BYTES`].
+async fn fill(server: &Server, keys: usize) {
+    let (channel, value) = (server.channel(), "v".repeat(VALUE_BYTES));
+    let write = async |number| {
+        let written = put(&key(number), &value).send(channel.clone()).await;
+        written.expect("a put");
+    };
+    let numbers = futures::stream::iter(0..keys);
+    numbers.for_each_concurrent(16, write).await;
 }
 
 /// The size of all files below a directory.

@@ -3,10 +3,10 @@
 use futures::future::join_all;
 use keystead_proto::etcdserverpb::cluster_client::ClusterClient;
 use keystead_proto::etcdserverpb::{MemberAddRequest, TxnRequest};
-use keystead_tests::{Cluster, Kind, Server, Unary, eventually, free_address, http};
+use keystead_tests::{Cluster, Kind, Server, Unary, eventually, free_address};
 use tonic::transport::Channel;
 
-use super::{MB, anonymous_bytes};
+use super::{MB, anonymous_bytes, metric};
 use crate::conformance::requests::put;
 
 /// Each flush takes a few puts, and no request times out on a busy machine.
@@ -85,12 +85,8 @@ async fn a_transaction_that_only_reads_is_answered_while_the_queue_is_full() {
         .map(|_| tokio::spawn(put("k", &value).send(server.channel())))
         .collect();
     eventually("a full queue", async || {
-        let metrics = http(server.address(), http::Request::get("/metrics"), "").await;
-        let metrics = metrics.text().await;
-        let mut lines = metrics.lines();
-        let depth =
-            lines.find_map(|it| it.strip_prefix("keystead_queue_bytes{queue=\"proposals\"} "))?;
-        (depth.parse::<f64>().ok()? >= (32 * MB) as f64).then_some(())
+        let depth = metric(&server, r#"keystead_queue_bytes{queue="proposals"}"#).await;
+        (depth >= 32 * MB).then_some(())
     })
     .await;
     let read = TxnRequest::default().send(server.channel()).await;

@@ -2,6 +2,7 @@
 //! answer, so that the answers of two servers can be compared. It contains no tests of the product.
 
 mod certificates;
+mod cgroup;
 mod cluster;
 mod dialer;
 mod file_activity;
@@ -19,6 +20,7 @@ mod waiting;
 mod watch;
 
 pub use certificates::{Authority, Issued};
+pub use cgroup::MemoryCgroup;
 pub use cluster::Cluster;
 pub use file_activity::{FileActivity, oldest_segment};
 pub use frame_client::{FrameClient, header_field};

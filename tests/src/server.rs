@@ -19,6 +19,8 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::cgroup::MemoryCgroup;
+
 /// How long a server may take to start or to stop.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -41,6 +43,8 @@ pub struct Server {
     open_files: Option<u32>,
     /// The file that the process sees as `/etc/resolv.conf`.
     resolv_conf: Option<PathBuf>,
+    /// The words that put the process into a cgroup.
+    in_cgroup: Vec<String>,
     directory: TempDir,
     client: SocketAddr,
     process: Option<Child>,
@@ -115,6 +119,7 @@ impl Server {
             environment,
             open_files: None,
             resolv_conf: None,
+            in_cgroup: Vec::new(),
             directory,
             client,
             process: None,
@@ -144,6 +149,7 @@ impl Server {
             environment: Vec::new(),
             open_files: None,
             resolv_conf: None,
+            in_cgroup: Vec::new(),
             directory,
             client,
             process: None,
@@ -230,6 +236,11 @@ impl Server {
     /// Sets the limit of open files from the next start on.
     pub fn limit_open_files(&mut self, limit: u32) {
         self.open_files = Some(limit);
+    }
+
+    /// Runs the server in `cgroup` from the next start on.
+    pub fn run_in(&mut self, cgroup: &MemoryCgroup) {
+        self.in_cgroup = cgroup.launcher();
     }
 
     /// Makes the server see this file as `/etc/resolv.conf` from the next start on.
@@ -357,7 +368,7 @@ impl Server {
             .expect("the log can be written");
         // With setpriv, the kernel kills the server if the test process dies.
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL"]);
+        command.args(["--pdeathsig", "KILL"]).args(&self.in_cgroup);
         if let Some(limit) = self.open_files {
             command.args(["prlimit", &format!("--nofile={limit}:{limit}")]);
         }

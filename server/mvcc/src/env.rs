@@ -327,6 +327,13 @@ impl Snapshot {
         row.map_err(|_| self.damaged(revision))
     }
 
+    /// The stored size of a row, 0 if there is none. A large row's own pages are not touched.
+    pub(crate) fn row_bytes(&self, revision: Revision) -> Result<usize, StorageError> {
+        let key = row::revision_key(revision);
+        let value = self.env.history.get(&self.txn, &key)?;
+        Ok(value.map_or(0, <[u8]>::len))
+    }
+
     /// The pages of the history. `None` if there are none or they cannot be found.
     pub(crate) fn page_tree(&self) -> Option<PageTree<'_>> {
         let env = &self.env;

@@ -3,7 +3,7 @@
 //! [`Store`](crate::Store) and [`View`](crate::View) implement [`Read`] for services; [`Txn`](crate::Txn), which sees
 //! its own writes, implements it for the state machine.
 
-use crate::{DamagedRow, Meta, Row, StorageError};
+use crate::{DamagedRow, Meta, Row, Scan, StorageError};
 
 /// A read of a key or a range at one revision.
 #[derive(Clone, Copy, Debug, Default)]
@@ -87,6 +87,9 @@ pub trait Read {
     /// Every kind of [`ReadError`].
     fn read(&self, query: &Query<'_>) -> Result<Page, ReadError>;
 
+    /// Begins to read a range in pieces. `end` is as in [`Query`]. `revision` must be [`current`](Self::current) or older.
+    fn scan<'a>(&'a self, key: &'a [u8], end: &'a [u8], revision: i64) -> Scan<'a>;
+
     /// The metadata of a live key. `None` if the key does not exist.
     ///
     /// # Errors
@@ -103,7 +106,10 @@ pub trait Read {
         key: &[u8],
         end: &[u8],
         each: &mut dyn FnMut(&[u8], &Meta) -> bool,
-    ) -> Result<(), ReadError>;
+    ) -> Result<(), ReadError> {
+        let scan = self.scan(key, end, self.current());
+        scan.metas(|key, meta| Ok(each(key, meta)))
+    }
 
     /// The latest revision that this reader sees.
     fn current(&self) -> i64;

@@ -112,8 +112,7 @@ impl<'a> ReadView<'a> {
                 return Ok((state, count));
             }
             drop(state);
-            state = self.shared.state.read();
-            self.refuse_compacted(&state, revision)?;
+            state = self.lock_at(revision)?;
         }
     }
 
@@ -144,8 +143,7 @@ impl<'a> ReadView<'a> {
             if rows.len() >= limit || cursor.is_done() {
                 return Ok(rows);
             }
-            state = self.shared.state.read();
-            self.refuse_compacted(&state, revision)?;
+            state = self.lock_at(revision)?;
         }
     }
 
@@ -160,27 +158,47 @@ impl<'a> ReadView<'a> {
         let recent = |revision: &Revision| self.recent(&state, *revision).cloned();
         rows.extend(revisions.iter().map_while(recent));
         let revisions = &revisions[rows.len() - start..];
-        if revisions.is_empty() {
-            return Ok(());
-        }
-        let recent: Vec<_> = revisions.iter().map(recent).collect();
-        let stored = recent.iter().filter(|row| row.is_none()).count();
-        let mut reader = self.shared.page_cache.begin(stored)?;
-        let snapshot = state.env.snapshot()?;
-        drop(state);
-        for (at, row) in recent.into_iter().enumerate() {
-            let revision = revisions[at];
-            rows.push(match row {
-                Some(row) => row,
-                None => reader
-                    .row(&snapshot, revision, &revisions[at + 1..])?
-                    .ok_or_else(|| snapshot.damaged(revision))?,
-            });
-        }
-        Ok(())
+        let mut push = |row| {
+            rows.push(row);
+            Ok(true)
+        };
+        self.fetch_each(state, revisions, &mut push).map(drop)
     }
 
-    fn recent<'s>(&'s self, state: &'s State, revision: Revision) -> Option<&'s Row> {
+    /// Releases the lock and calls `each` for the rows of `revisions`. Returns false if `each` did.
+    pub(crate) fn fetch_each(
+        &self,
+        state: Guard<'a>,
+        revisions: &[Revision],
+        each: &mut dyn FnMut(Row) -> Result<bool, ReadError>,
+    ) -> Result<bool, ReadError> {
+        let recent = |revision: &Revision| self.recent(&state, *revision).cloned();
+        let recent: Vec<_> = revisions.iter().map(recent).collect();
+        let mut file = match recent.iter().filter(|row| row.is_none()).count() {
+            0 => None,
+            stored => Some((self.shared.page_cache.begin(stored)?, state.env.snapshot()?)),
+        };
+        drop(state);
+        for (at, mut row) in recent.into_iter().enumerate() {
+            if let (None, Some((reader, snapshot))) = (&row, &mut file) {
+                let stored = reader.row(snapshot, revisions[at], &revisions[at + 1..])?;
+                row = Some(stored.ok_or_else(|| snapshot.damaged(revisions[at]))?);
+            }
+            if !each(row.expect("a row is recent or stored"))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Takes the lock for a read at `revision`.
+    pub(crate) fn lock_at(&self, revision: i64) -> Result<Guard<'a>, ReadError> {
+        let state = self.shared.state.read();
+        self.refuse_compacted(&state, revision)?;
+        Ok(state)
+    }
+
+    pub(crate) fn recent<'s>(&'s self, state: &'s State, revision: Revision) -> Option<&'s Row> {
         if revision.main <= state.published {
             return state.recent_rows.get(revision);
         }
@@ -215,67 +233,4 @@ impl<'a> ReadView<'a> {
         self.fetch(state, &[revision], &mut rows)?;
         rows.first().map(|row| Ok(meta_of(row)?)).transpose()
     }
-
-    pub(crate) fn metas_in(
-        &self,
-        key: &[u8],
-        end: &[u8],
-        each: &mut dyn FnMut(&[u8], &Meta) -> bool,
-    ) -> Result<(), ReadError> {
-        let range = KeyRange::new(key, end);
-        let latest = self.current();
-        let mut cursor = Cursor::new();
-        while !cursor.is_done() {
-            let state = self.shared.state.read();
-            self.refuse_compacted(&state, latest)?;
-            let found = if latest >= state.index.newest() {
-                newest_metas(state, range, &mut cursor)
-            } else {
-                self.metas_at(state, range, latest, &mut cursor)?
-            };
-            if !found.iter().all(|(key, meta)| each(key, meta)) {
-                return Ok(());
-            }
-        }
-        Ok(())
-    }
-
-    /// The next keys of a range with their metadata at `latest`, for when the index may have newer versions.
-    fn metas_at(
-        &self,
-        state: Guard<'a>,
-        range: KeyRange<'_>,
-        latest: i64,
-        cursor: &mut Cursor,
-    ) -> Result<Vec<(Vec<u8>, Meta)>, ReadError> {
-        let (mut keys, mut revisions) = (Vec::new(), Vec::new());
-        state
-            .index
-            .scan(range, latest, cursor, KEYS_PER_LOCK, |key, revision| {
-                keys.push(key.to_vec());
-                revisions.push(revision);
-                true
-            });
-        let mut rows = Vec::with_capacity(revisions.len());
-        self.fetch(state, &revisions, &mut rows)?;
-        keys.into_iter()
-            .zip(&rows)
-            .map(|(key, row)| Ok((key, meta_of(row)?)))
-            .collect()
-    }
-}
-
-fn newest_metas(
-    state: Guard<'_>,
-    range: KeyRange<'_>,
-    cursor: &mut Cursor,
-) -> Vec<(Vec<u8>, Meta)> {
-    let mut found = Vec::new();
-    state
-        .index
-        .scan_newest(range, cursor, KEYS_PER_LOCK, |key, meta| {
-            found.push((key.to_vec(), *meta));
-            true
-        });
-    found
 }

@@ -16,7 +16,7 @@ const HEADER_BYTES: usize = 5;
 pub(crate) const REVISION_BYTES: usize = 12;
 
 /// The memory that a row needs beside its payload.
-const ROW_OVERHEAD_BYTES: usize = 96;
+pub(crate) const ROW_OVERHEAD_BYTES: usize = 96;
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]

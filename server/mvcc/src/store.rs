@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::page_cache::may_wait;
 use crate::read_view::ReadView;
+use crate::row::ROW_OVERHEAD_BYTES;
 use crate::shared::{KEYS_PER_LOCK, Shared};
 use crate::{Counters, Meta, Page, Query, Read, ReadError, Revision, Row, Sizes, Table};
 
@@ -40,10 +41,27 @@ impl Store {
     /// # Errors
     /// [`ReadError::Compacted`] when `from` is below the compaction revision, so that changes may be missing.
     pub fn events(&self, from: i64, upto: i64, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
+        let rows = self.events_within(from, upto, max_bytes, usize::MAX)?;
+        Ok(rows.unwrap_or_default())
+    }
+
+    /// Like [`events`](Self::events), but the rows never take more than `memory_bytes`. `None` if the first revision alone
+    /// takes more.
+    ///
+    /// # Errors
+    /// As [`events`](Self::events).
+    pub fn events_within(
+        &self,
+        from: i64,
+        upto: i64,
+        max_bytes: usize,
+        memory_bytes: usize,
+    ) -> Result<Option<Vec<Row>>, ReadError> {
         let mut batch = Batch {
             rows: Vec::new(),
             bytes: 0,
             max_bytes,
+            memory_bytes,
             full: false,
         };
         let mut next = Revision::new(from, 0);
@@ -82,7 +100,7 @@ impl Store {
             }
             next = batch.next();
         }
-        Ok(batch.rows)
+        Ok((!batch.full || !batch.rows.is_empty()).then_some(batch.rows))
     }
 
     /// The row written at `revision`, for example a change's previous version. `None` if the revision is not published
@@ -191,6 +209,8 @@ struct Batch {
     rows: Vec<Row>,
     bytes: usize,
     max_bytes: usize,
+    /// A revision that would take the rows beyond this is left out, even the first.
+    memory_bytes: usize,
     full: bool,
 }
 
@@ -202,10 +222,15 @@ impl Batch {
             .last()
             .is_some_and(|last| last.revision.main != revision.main);
         self.full |= begins && self.bytes >= self.max_bytes;
-        if !self.full {
-            self.bytes += bytes;
-            self.rows.push(row());
+        if self.full {
+            return;
         }
+        self.bytes += bytes;
+        if self.bytes + (self.rows.len() + 1) * ROW_OVERHEAD_BYTES <= self.memory_bytes {
+            return self.rows.push(row());
+        }
+        self.rows.retain(|row| row.revision.main < revision.main);
+        self.full = true;
     }
 
     /// The position after the last row.
@@ -241,13 +266,12 @@ macro_rules! impl_read {
                 self.read_view().meta(key)
             }
 
-            fn metas_in(
-                &self,
-                key: &[u8],
-                end: &[u8],
-                each: &mut dyn FnMut(&[u8], &Meta) -> bool,
-            ) -> Result<(), ReadError> {
-                self.read_view().metas_in(key, end, each)
+            fn scan<'a>(&'a self, key: &'a [u8], end: &'a [u8], revision: i64) -> $crate::Scan<'a> {
+                $crate::Scan {
+                    view: self.read_view(),
+                    range: $crate::index::KeyRange::new(key, end),
+                    revision,
+                }
             }
 
             fn current(&self) -> i64 {

@@ -43,7 +43,7 @@ pub struct Config {
     pub heartbeat: Duration,
     /// A follower campaigns after hearing nothing from the leader for 1.1 to 1.3 times this, chosen at random.
     pub election_timeout: Duration,
-    /// Limits of the replicated state. They must be the same on every member.
+    /// Limits of the replicated state. The quota must be the same on every member.
     pub limits: Limits,
     /// The size of a log's first segment. Each further one is twice as long, up to `wal_segment_bytes`.
     pub wal_first_segment_bytes: u64,

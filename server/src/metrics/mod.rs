@@ -10,6 +10,7 @@ mod changes;
 mod families;
 mod health;
 mod lease;
+mod memory;
 mod network;
 mod process;
 mod queues;
@@ -104,6 +105,7 @@ pub fn render(member: &LocalMember) -> String {
     network::collect(member, &mut families);
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
+    memory::collect(&member.budget, &mut families);
     changes::collect(member, &mut families);
     standby::collect(member, &mut families);
     process::collect(&mut families);

@@ -8,14 +8,23 @@ use std::task::{Context, Waker};
 
 use tokio::sync::Notify;
 
+use crate::budget::{Budget, Share};
+
 /// The number of unsent bytes at which a connection accepts no further calls. It has room for
 /// several of the largest usual answers.
 const LIMIT_BYTES: usize = 64 << 20;
+/// The limit of a connection that has added to its backlog while the member's budget for answers was exceeded.
+const TIGHT_LIMIT_BYTES: usize = 1 << 20;
 
 /// The counter. A connection shares it with the answers that it is sending.
-#[derive(Default)]
 pub(crate) struct Backlog {
+    pub(super) budget: Budget,
     bytes: Cell<usize>,
+    limit_bytes: Cell<usize>,
+    /// The socket takes no more.
+    is_blocked: Cell<bool>,
+    /// The small answers that h2 has taken since then.
+    unwritten: RefCell<Option<Share>>,
     /// The connection's task, while it waits for the count to fall.
     connection: RefCell<Option<Waker>>,
     /// Wakes calls that were accepted before their request was complete, and that now wait to be
@@ -30,12 +39,42 @@ pub(super) struct Held {
 }
 
 impl Backlog {
+    pub(super) fn new(budget: Budget) -> Rc<Self> {
+        Rc::new(Self {
+            budget,
+            bytes: Cell::default(),
+            limit_bytes: Cell::new(LIMIT_BYTES),
+            is_blocked: Cell::default(),
+            unwritten: RefCell::default(),
+            connection: RefCell::default(),
+            calls: Notify::new(),
+        })
+    }
+
     /// Counts `bytes` until the returned value is dropped.
     pub(super) fn hold(self: &Rc<Self>, bytes: usize) -> Held {
-        self.bytes.set(self.bytes.get() + bytes);
+        self.add(bytes);
         Held {
             backlog: self.clone(),
             bytes,
+        }
+    }
+
+    /// Counts `bytes` that h2 has taken, if the socket is blocked.
+    pub(super) fn count_if_blocked(&self, bytes: usize) {
+        if self.is_blocked.get() {
+            let mut unwritten = self.unwritten.borrow_mut();
+            let unwritten = unwritten.get_or_insert_with(|| self.budget.answers.charge(0));
+            unwritten.resize(unwritten.bytes() + bytes);
+            self.add(bytes);
+        }
+    }
+
+    /// Notes whether the socket has refused the last write.
+    pub(super) fn set_blocked(&self, is_blocked: bool) {
+        self.is_blocked.set(is_blocked);
+        if !is_blocked && let Some(written) = self.unwritten.take() {
+            self.remove(written.bytes());
         }
     }
 
@@ -50,7 +89,7 @@ impl Backlog {
 
     /// Whether further answers must wait.
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes.get() >= LIMIT_BYTES
+        self.bytes.get() >= self.limit_bytes.get()
     }
 
     /// Waits until another call may be answered.
@@ -59,19 +98,32 @@ impl Backlog {
             self.calls.notified().await;
         }
     }
+
+    fn add(&self, bytes: usize) {
+        self.bytes.set(self.bytes.get() + bytes);
+        if self.budget.answers.is_exceeded() {
+            self.limit_bytes.set(TIGHT_LIMIT_BYTES);
+        }
+    }
+
+    fn remove(&self, bytes: usize) {
+        self.bytes.set(self.bytes.get() - bytes);
+        if !self.budget.answers.is_exceeded() {
+            self.limit_bytes.set(LIMIT_BYTES);
+        }
+        if self.is_full() {
+            return;
+        }
+        self.calls.notify_waiters();
+        if let Some(waker) = self.connection.take() {
+            waker.wake();
+        }
+    }
 }
 
 impl Drop for Held {
     fn drop(&mut self) {
-        let left = self.backlog.bytes.get() - self.bytes;
-        self.backlog.bytes.set(left);
-        if left >= LIMIT_BYTES {
-            return;
-        }
-        self.backlog.calls.notify_waiters();
-        if let Some(waker) = self.backlog.connection.take() {
-            waker.wake();
-        }
+        self.backlog.remove(self.bytes);
     }
 }
 
@@ -81,7 +133,7 @@ mod tests {
 
     #[test]
     fn dropping_an_answer_makes_room_for_calls() {
-        let backlog = Rc::new(Backlog::default());
+        let backlog = Backlog::new(Budget::new(1 << 30, 0));
         let cx = Context::from_waker(Waker::noop());
         let held = backlog.hold(LIMIT_BYTES);
         assert!(!backlog.has_room(&cx));

@@ -4,7 +4,7 @@
 
 use std::rc::Rc;
 use std::str;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,15 +12,21 @@ use h2::RecvStream;
 use h2::server::SendResponse;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
+use keystead_state::Refusal;
 
 use super::backlog::Backlog;
 use super::grpc::{self, Closed, Incoming, Metadata, Outgoing, PREFIX_BYTES};
+use super::intake::Gate;
+use crate::budget::{GRPC_COPIES, SMALL_ANSWER_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::CallMeter;
 use crate::task::spawn_local;
 
 /// What an unsent answer costs in addition to its bytes, for its stream, headers and task.
 const ANSWER_OVERHEAD_BYTES: usize = 1 << 10;
+
+/// How often an answer is in memory on its way to JSON. The decoded form of a short key takes most of that.
+const JSON_COPIES: usize = 8;
 
 /// A call that has not been answered yet.
 pub struct Call {
@@ -36,11 +42,15 @@ pub struct Call {
 pub struct Responder {
     respond: SendResponse<Bytes>,
     backlog: Rc<Backlog>,
+    /// The memory of a large request, and that which is reserved for the answer.
+    memory: Vec<Share>,
+    is_for_gateway: bool,
     meter: CallMeter,
 }
 
 impl Call {
     /// Creates a call from an HTTP/2 request. A request that breaks gRPC's rules is refused here.
+    /// Only the calls of the member's own gateway have no `gate`.
     ///
     /// # Errors
     /// The status with which the request was refused.
@@ -48,6 +58,7 @@ impl Call {
         request: Request<RecvStream>,
         respond: SendResponse<Bytes>,
         max_message_bytes: usize,
+        gate: Option<Gate>,
         backlog: Rc<Backlog>,
         meter: CallMeter,
     ) -> Result<Self, GrpcStatus> {
@@ -55,12 +66,14 @@ impl Call {
         let responder = Responder {
             respond,
             backlog,
+            memory: Vec::new(),
+            is_for_gateway: gate.is_none(),
             meter,
         };
         match read_head(&parts, &responder.meter) {
             Ok((metadata, encoding)) => {
                 let gzip = encoding == Encoding::Gzip;
-                let incoming = Incoming::new(body, max_message_bytes, gzip);
+                let incoming = Incoming::new(body, max_message_bytes, gzip, gate);
                 Ok(Self {
                     metadata,
                     incoming,
@@ -91,18 +104,22 @@ impl Call {
     /// Reads what has arrived of a unary call's message. Ready when [`Call::unary`] will not wait.
     pub fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.incoming.expect_unary();
-        self.incoming.poll_prefetch(cx)
+        ready!(self.incoming.poll_prefetch(cx));
+        self.responder.keep_memory_of(&mut self.incoming);
+        Poll::Ready(())
     }
 
-    /// Returns a unary call's message without taking it, unless it is longer than `max_bytes`, compressed or invalid.
-    pub async fn peek(&mut self, max_bytes: usize) -> Option<Bytes> {
-        self.incoming.expect_unary();
-        std::future::poll_fn(|cx| self.incoming.poll_peek(cx, max_bytes)).await
+    /// The message that [`Call::poll_message`] has read, if it is valid.
+    pub fn message(&self) -> Option<&Bytes> {
+        self.incoming.prefetched()
     }
 
     /// Waits while too many answers of the call's connection are unsent.
-    pub async fn room_for_answer(&self) {
-        self.responder.backlog.room().await;
+    ///
+    /// # Errors
+    /// Too many calls wait.
+    pub async fn room_for_answer(&mut self) -> Result<(), Refusal> {
+        self.responder.room_for_answer().await
     }
 
     /// Like [`Call::unary`], for a call that is answered with a stream. grpc-go has other errors for these.
@@ -117,7 +134,10 @@ impl Call {
     ) {
         let mut unregistered = Context::from_waker(Waker::noop());
         match self.incoming.poll_message(&mut unregistered) {
-            Poll::Ready(message) => pass_on(message, &missing, self.metadata, self.responder, then),
+            Poll::Ready(message) => {
+                self.responder.keep_memory_of(&mut self.incoming);
+                pass_on(message, &missing, self.metadata, self.responder, then);
+            }
             Poll::Pending => self.await_message(missing, Box::new(then)),
         }
     }
@@ -127,12 +147,17 @@ impl Call {
         let Self {
             metadata,
             mut incoming,
-            responder,
+            mut responder,
             ..
         } = self;
         spawn_local(async move {
             let message = message_within(metadata.timeout, &mut incoming).await;
-            responder.backlog.room().await;
+            responder.keep_memory_of(&mut incoming);
+            if message.is_ok()
+                && let Err(refusal) = responder.room_for_answer().await
+            {
+                return responder.refuse(&refusal.into());
+            }
             pass_on(message, &missing, metadata, responder, then);
         });
     }
@@ -142,7 +167,7 @@ impl Call {
     /// # Errors
     /// [`Closed`] when the client is gone.
     pub fn stream(self) -> Result<(Metadata, Incoming, Outgoing), Closed> {
-        let incoming = self.incoming.counted_by(self.responder.meter.received());
+        let incoming = self.incoming.into_stream(self.responder.meter.received());
         Ok((self.metadata, incoming, self.responder.open()?))
     }
 
@@ -163,18 +188,70 @@ impl Responder {
         self.backlog.clone()
     }
 
+    /// How often the answer is in memory before it is sent.
+    pub(crate) fn copies(&self) -> usize {
+        if self.is_for_gateway {
+            JSON_COPIES
+        } else {
+            GRPC_COPIES
+        }
+    }
+
+    /// Keeps memory that was reserved for the answer until the call is answered.
+    pub(crate) fn keep(&mut self, memory: Option<Share>) {
+        self.memory.extend(memory);
+    }
+
+    /// Counts a large request as a waiting call from now on, so that others can be let in. Call it before a wait that the
+    /// member cannot end by itself.
+    ///
+    /// # Errors
+    /// [`Refusal::TooManyRequests`].
+    pub(crate) fn begin_long_wait(&mut self) -> Result<(), Refusal> {
+        if let Some(request) = self.memory.last() {
+            self.memory = vec![self.backlog.budget.place_for_large(request.bytes())?];
+        }
+        Ok(())
+    }
+
+    fn keep_memory_of(&mut self, incoming: &mut Incoming) {
+        self.memory.append(&mut incoming.take_memory());
+    }
+
+    async fn room_for_answer(&mut self) -> Result<(), Refusal> {
+        if self.backlog.is_full() {
+            self.begin_long_wait()?;
+            self.backlog.room().await;
+        }
+        Ok(())
+    }
+
     /// Answers with one message and the status OK. The message must have its prefix, as
     /// [`grpc::framed`] creates it.
     pub fn answer(mut self, framed: Bytes) {
         self.meter.sent(&framed);
         self.meter.end(Code::Ok, &framed[PREFIX_BYTES..]);
-        if let Some(outgoing) = grpc::answer(&mut self.respond, &framed) {
-            let held = self.backlog.hold(framed.len() + ANSWER_OVERHEAD_BYTES);
-            spawn_local(async move {
-                outgoing.finish_with(framed).await;
-                drop(held);
-            });
-        }
+        let (pool, bytes) = (
+            &self.backlog.budget.answers,
+            framed.len() + ANSWER_OVERHEAD_BYTES,
+        );
+        let is_small = framed.len() <= SMALL_ANSWER_BYTES;
+        let framed = if is_small { framed } else { pool.count(framed) };
+        let Some(mut outgoing) = grpc::answer(&mut self.respond, &framed) else {
+            if is_small {
+                self.backlog.count_if_blocked(bytes);
+            }
+            return;
+        };
+        outgoing.holds_memory_of(pool);
+        let held = (
+            is_small.then(|| pool.charge(bytes)),
+            self.backlog.hold(bytes),
+        );
+        spawn_local(async move {
+            outgoing.finish_with(framed).await;
+            drop(held);
+        });
     }
 
     /// Refuses the call.

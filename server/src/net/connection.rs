@@ -24,17 +24,22 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::backlog::Backlog;
 use super::call::Call;
-use super::frames::{BufferedSocket, PingLimit, TOO_MANY_PINGS, WriteBuffer, write_buffered};
-use super::http_request::{HttpRequest, RequestBody};
+use super::frames::{
+    BufferedSocket, PingLimit, StreamWindows, TOO_MANY_PINGS, WriteBuffer, write_buffered,
+};
+use super::grpc;
+use super::http_request::{Http2Body, HttpRequest, RequestBody};
+use super::intake::{Gate, Intake};
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
 use super::socket::{Client, ClientSocket};
+use super::stall_guard::{STALLED, StallGuard};
 use super::{ConnectionLimits, HEADERS_BYTES, Handler, Traffic, http1, http2, rejection};
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 use crate::task::spawn_local;
 
-/// The flow-control window of a stream. A request of the default maximum size fits without waiting.
+/// The full flow-control window of a stream. A request of the default maximum size fits without waiting.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// The flow-control window of a connection. It has room for several such requests.
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
@@ -72,6 +77,7 @@ pub(super) async fn serve(
         address: accepted.socket.remote_address(),
         common_name: None,
         encrypted: accepted.session.is_some(),
+        is_gateway: false,
     };
     let socket: ClientSocket = match (accepted.session, accepted.socket) {
         (None, Socket::Tcp(socket)) => Box::new(TcpStream::from_std(socket)?),
@@ -81,6 +87,11 @@ pub(super) async fn serve(
             Box::new(session.attach(socket).await?)
         }
     };
+    let socket = Box::new(StallGuard::new(
+        socket,
+        client.address,
+        limits.budget.clone(),
+    ));
     detect_and_serve(socket, traffic, client, limits, handler, stopping).await;
     Ok(())
 }
@@ -158,14 +169,17 @@ pub(super) async fn serve_http2(
     handler: Rc<impl Handler>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let (socket, write_buffer) = write_buffered(socket);
+    let small_bytes = limits.budget.small_request_bytes() as u32;
+    let windows = Rc::new(StreamWindows::new(small_bytes, STREAM_WINDOW_BYTES));
+    let (socket, write_buffer) =
+        write_buffered(socket, (!client.is_gateway).then(|| windows.clone()));
     let handshake = timeout(HANDSHAKE_TIMEOUT, builder(&limits).handshake(socket));
     let http = match handshake.await {
         Ok(Ok(http)) => http,
         Ok(Err(error)) => return log_if_refused(client.address, &error),
         Err(_) => return rejection::connection(client.address, &NO_HANDSHAKE),
     };
-    let mut connection = Served::new(http, write_buffer, client, limits.clone(), handler);
+    let mut connection = Served::new(http, write_buffer, windows, client, limits.clone(), handler);
     connection.plain_http = plain_http;
     tokio::select! {
         () = poll_fn(|cx| connection.poll(cx)) => return,
@@ -192,6 +206,7 @@ fn log_if_refused(remote: Option<SocketAddr>, error: &h2::Error) {
 fn log_refused_stream(remote: Option<SocketAddr>, code: Reason) {
     let cause = match code {
         Reason::REFUSED_STREAM => "the connection has too many open streams",
+        grpc::STALLED => return rejection::request(remote, &STALLED),
         Reason::PROTOCOL_ERROR => "the request is malformed, or its headers are too large",
         _ => code.description(),
     };
@@ -212,17 +227,23 @@ impl PlainHttp {
         self.traffic != Traffic::All || !http2::is_grpc(request.headers())
     }
 
-    fn start(&self, handler: &impl Handler, (request, respond): NewCall) {
+    fn start(
+        &self,
+        handler: &impl Handler,
+        windows: Rc<StreamWindows>,
+        (request, respond): NewCall,
+    ) {
         let (head, body) = request.into_parts();
         let only_head = head.method == Method::HEAD;
         let answer = handler.answer(HttpRequest {
             head,
-            body: RequestBody::Http2(body),
+            body: RequestBody::Http2(Http2Body::new(body, windows)),
             traffic: self.traffic,
             client: self.client.clone(),
             services: self.services.clone(),
         });
-        spawn_local(http2::answer(answer, respond, only_head));
+        let pool = self.services.budget().answers.clone();
+        spawn_local(http2::answer(answer, respond, only_head, pool));
     }
 }
 
@@ -235,6 +256,8 @@ struct Served<H> {
     client: Client,
     /// None if all requests are gRPC calls.
     plain_http: Option<PlainHttp>,
+    windows: Rc<StreamWindows>,
+    intake: Rc<Intake>,
     backlog: Rc<Backlog>,
     batch: Vec<NewCall>,
     probe: Option<Probe>,
@@ -245,6 +268,7 @@ impl<H: Handler> Served<H> {
     fn new(
         mut http: Connection<BufferedSocket, Bytes>,
         write_buffer: WriteBuffer,
+        windows: Rc<StreamWindows>,
         client: Client,
         limits: Rc<ConnectionLimits>,
         handler: Rc<H>,
@@ -256,12 +280,14 @@ impl<H: Handler> Served<H> {
             http,
             write_buffer,
             ping_limit: PingLimit::new(limits.keepalive.min_time),
+            intake: Intake::new(limits.budget.clone(), windows.clone()),
+            windows,
+            backlog: Backlog::new(limits.budget.clone()),
             limits,
             meter: handler.connected(client.address),
             handler,
             client,
             plain_http: None,
-            backlog: Rc::default(),
             batch: Vec::new(),
             probe,
         }
@@ -297,7 +323,9 @@ impl<H: Handler> Served<H> {
         if let Some(code) = self.write_buffer.take_refusal() {
             log_refused_stream(self.client.address, code);
         }
-        match self.write_buffer.poll_release(cx) {
+        let released = self.write_buffer.poll_release(cx);
+        self.backlog.set_blocked(released.is_pending());
+        match released {
             Poll::Ready(Err(_)) => Poll::Ready(()),
             // If the write is pending, the socket wakes this task when it can take more.
             Poll::Ready(Ok(())) | Poll::Pending => turn,
@@ -350,7 +378,7 @@ impl<H: Handler> Served<H> {
             if let Some(plain) = &self.plain_http
                 && plain.takes(&request)
             {
-                plain.start(&*self.handler, (request, respond));
+                plain.start(&*self.handler, self.windows.clone(), (request, respond));
                 continue;
             }
             let meter = self
@@ -360,6 +388,7 @@ impl<H: Handler> Served<H> {
                 request,
                 respond,
                 self.limits.max_message_bytes,
+                (!self.client.is_gateway).then(|| Gate::new(self.intake.clone())),
                 self.backlog.clone(),
                 meter,
             );

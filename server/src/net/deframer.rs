@@ -1,7 +1,7 @@
 //! Splits a request body into gRPC messages (`flag:1 length:4 payload`), without I/O or HTTP.
 //!
 //! A message that lies within one DATA frame is returned as a slice, without copying. A message
-//! that spans several frames is copied once, into a buffer of its exact size. A message above the
+//! that spans several frames is copied into a buffer of its exact size, once the caller has memory for it. A message above the
 //! size limit is refused as soon as its length is known.
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -35,10 +35,6 @@ impl Deframer {
         }
     }
 
-    pub(super) fn may_be_compressed(&self) -> bool {
-        self.gzip
-    }
-
     /// Adds the next DATA frame. Call [`Self::next`] first until it returns None.
     pub(super) fn push(&mut self, chunk: Bytes) {
         debug_assert!(
@@ -64,6 +60,25 @@ impl Deframer {
             Ok(None)
         } else {
             self.gather()
+        }
+    }
+
+    /// The size of the incomplete message with its prefix, once that is known. Call [`Self::next`] first until it returns None.
+    pub(super) fn incomplete_bytes(&self) -> Option<usize> {
+        let prefix = self.gathered.get(..PREFIX_BYTES)?;
+        Some(PREFIX_BYTES + self.length_of(prefix).ok()?)
+    }
+
+    /// How much of the incomplete message has arrived.
+    pub(super) fn gathered_bytes(&self) -> usize {
+        self.gathered.len()
+    }
+
+    /// Allocates the buffer for an incomplete message of `whole_bytes`.
+    pub(super) fn allocate(&mut self, whole_bytes: usize) {
+        if self.gathered.capacity() < whole_bytes {
+            let begun = std::mem::replace(&mut self.gathered, BytesMut::with_capacity(whole_bytes));
+            self.gathered.extend_from_slice(&begun);
         }
     }
 
@@ -99,7 +114,6 @@ impl Deframer {
 
     fn take_up_to(&mut self, whole: usize) {
         let missing = whole.saturating_sub(self.gathered.len());
-        self.gathered.reserve(missing);
         let taken = self.chunk.split_to(missing.min(self.chunk.len()));
         self.gathered.extend_from_slice(&taken);
     }

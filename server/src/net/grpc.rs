@@ -1,6 +1,7 @@
 //! gRPC on h2's streams: incoming and outgoing messages, and the status that ends a call. This
-//! file knows no services, and it never blocks or spawns a task.
+//! file knows no services, and it never blocks.
 
+use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -9,21 +10,28 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::server::SendResponse;
-use h2::{RecvStream, SendStream};
+use h2::{Reason, RecvStream, SendStream};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use prost::Message;
 
 use super::deframer::Deframer;
 pub(crate) use super::deframer::PREFIX_BYTES;
+use super::intake::Gate;
+use crate::budget::{Pool, Share, Stall};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::{CallMeter, ReceivedMeter};
+use crate::task::spawn_local;
 
 /// Messages up to this size are copied behind their prefix. Larger ones are sent without copying,
 /// in frames of their own.
 const COPY_BYTES: usize = 4096;
 /// Small messages share a DATA frame up to this size, which every client accepts.
 const FRAME_BYTES: usize = 16 << 10;
+
+/// Resets the stream of a client that has stalled. After any other code but REFUSED_STREAM, which says that the call did not
+/// run, Go's client would give up its watches.
+pub(super) const STALLED: Reason = Reason::INTERNAL_ERROR;
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
@@ -52,6 +60,10 @@ pub struct Incoming {
     deframer: Deframer,
     /// The result of the next read, after [`Incoming::poll_prefetch`].
     prefetched: Option<Result<Option<Bytes>, GrpcStatus>>,
+    /// None for the gateway's calls, whose memory the gateway counts.
+    gate: Option<Gate>,
+    /// The memory of the last message, until the call's answer takes it over. None for a stream, which keeps no message.
+    memory: Option<Vec<Share>>,
     /// How much of the body was read.
     read_bytes: usize,
     /// The status code for a call whose last message is incomplete.
@@ -65,6 +77,12 @@ pub struct Outgoing {
     stream: SendStream<Bytes>,
     /// Small messages that will share the next DATA frame.
     pushed: BytesMut,
+    /// What waits for the client's flow-control window. It waits here and not in h2, which would not show the progress.
+    unsent: VecDeque<Bytes>,
+    sent_bytes: usize,
+    /// The pool in which the messages count, if any.
+    pool: Option<Pool>,
+    stall: Stall,
     meter: CallMeter,
 }
 
@@ -76,20 +94,36 @@ pub struct Closed;
 
 impl Incoming {
     /// Reads messages of at most `limit_bytes` from `body`. With `gzip` they may be compressed.
-    pub(super) fn new(body: RecvStream, limit_bytes: usize, gzip: bool) -> Self {
+    pub(super) fn new(
+        body: RecvStream,
+        limit_bytes: usize,
+        gzip: bool,
+        gate: Option<Gate>,
+    ) -> Self {
         Self {
             body,
             deframer: Deframer::new(limit_bytes, gzip),
             prefetched: None,
+            gate,
+            memory: Some(Vec::new()),
             read_bytes: 0,
             cut_short: Code::Internal,
             meter: ReceivedMeter::default(),
         }
     }
 
-    /// Counts all further messages with `meter`.
-    pub(super) fn counted_by(self, meter: ReceivedMeter) -> Self {
-        Self { meter, ..self }
+    /// Prepares for many messages, and counts them with `meter`.
+    pub(super) fn into_stream(self, meter: ReceivedMeter) -> Self {
+        Self {
+            meter,
+            memory: None,
+            ..self
+        }
+    }
+
+    /// Takes the memory of the message that was read last.
+    pub(super) fn take_memory(&mut self) -> Vec<Share> {
+        self.memory.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Changes the status code for incomplete messages to that of grpc-go for unary calls.
@@ -103,18 +137,24 @@ impl Incoming {
         Poll::Ready(())
     }
 
-    /// Prefetches the first message and returns it, if it is valid and not compressed. Reads no more than `max_bytes`.
-    pub(super) fn poll_peek(
-        &mut self,
-        cx: &mut Context<'_>,
-        max_bytes: usize,
-    ) -> Poll<Option<Bytes>> {
-        let arrived_bytes = self.read_bytes + self.body.flow_control().used_capacity();
-        if arrived_bytes > max_bytes || self.deframer.may_be_compressed() {
-            return Poll::Ready(None);
+    /// The message that [`Incoming::poll_prefetch`] has read, if it is valid.
+    pub(super) fn prefetched(&self) -> Option<&Bytes> {
+        self.prefetched.as_ref()?.as_ref().ok()?.as_ref()
+    }
+
+    /// Returns the size of the next message as soon as it is known, or 0 if none follows.
+    pub(super) fn poll_size(&mut self, cx: &mut Context<'_>) -> Poll<usize> {
+        while self.prefetched.is_none() {
+            self.prefetched = self.deframer.next().transpose().map(|read| read.map(Some));
+            if self.prefetched.is_some() {
+                break;
+            }
+            if let Some(bytes) = self.deframer.incomplete_bytes() {
+                return Poll::Ready(bytes);
+            }
+            self.prefetched = ready!(self.poll_chunk(cx)).map(|end| end.map(|()| None));
         }
-        ready!(self.poll_prefetch(cx));
-        Poll::Ready(self.prefetched.clone().and_then(|read| read.ok().flatten()))
+        Poll::Ready(self.prefetched().map_or(0, Bytes::len))
     }
 
     /// Returns the payload of the next message, or None when the client has closed its side.
@@ -137,15 +177,58 @@ impl Incoming {
         loop {
             if let Some(message) = self.deframer.next()? {
                 self.meter.count(&message);
+                if let Some(gate) = &mut self.gate {
+                    let memory = gate.complete(message.len())?;
+                    self.memory = self.memory.take().map(|_| memory);
+                }
                 return Poll::Ready(Ok(Some(message)));
             }
-            match ready!(self.body.poll_data(cx)) {
-                Some(Ok(chunk)) => self.take(chunk),
-                Some(Err(_)) => return Poll::Ready(Err(GrpcStatus::cancelled())),
-                None if self.deframer.may_end() => return Poll::Ready(Ok(None)),
-                None => return Poll::Ready(Err(GrpcStatus::new(self.cut_short, "unexpected EOF"))),
+            let incomplete_bytes = self.deframer.incomplete_bytes();
+            if let Some(bytes) = incomplete_bytes {
+                ready!(self.poll_may_read(cx, bytes))?;
+            }
+            match (self.poll_chunk(cx), &mut self.gate) {
+                (Poll::Ready(None), _) => {}
+                (Poll::Ready(Some(end)), _) => return Poll::Ready(end.map(|()| None)),
+                (Poll::Pending, Some(gate)) => {
+                    gate.wait_for_client(cx, &self.body, self.read_bytes, incomplete_bytes)?;
+                    return Poll::Pending;
+                }
+                (Poll::Pending, None) => return Poll::Pending,
             }
         }
+    }
+
+    /// Ready when more may be read of the incomplete message, which has `bytes`.
+    fn poll_may_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        bytes: usize,
+    ) -> Poll<Result<(), GrpcStatus>> {
+        if let Some(gate) = &mut self.gate
+            && gate.poll_admit(cx, bytes, &self.body)?.is_pending()
+        {
+            // What the small window lets the client send is read even so.
+            return match self.deframer.gathered_bytes() <= gate.small_bytes() {
+                true => Poll::Ready(Ok(())),
+                false => Poll::Pending,
+            };
+        }
+        self.deframer.allocate(bytes);
+        Poll::Ready(Ok(()))
+    }
+
+    /// Passes the next DATA frame to the deframer, or returns how the body has ended.
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<(), GrpcStatus>>> {
+        Poll::Ready(match ready!(self.body.poll_data(cx)) {
+            Some(Ok(chunk)) => {
+                self.take(chunk);
+                None
+            }
+            Some(Err(_)) => Some(Err(GrpcStatus::cancelled())),
+            None if self.deframer.may_end() => Some(Ok(())),
+            None => Some(Err(GrpcStatus::new(self.cut_short, "unexpected EOF"))),
+        })
     }
 
     /// Returns the trailers after the last message. They are empty if the stream was reset.
@@ -155,11 +238,13 @@ impl Incoming {
             .map(|trailers| trailers.ok().flatten().unwrap_or_default())
     }
 
-    /// Returns the flow-control capacity at once, because the size limit of a message already
-    /// limits the buffer.
+    /// Returns the flow-control capacity at once, because the gate limits what is read.
     fn take(&mut self, chunk: Bytes) {
         let _gone_with_its_stream = self.body.flow_control().release_capacity(chunk.len());
-        self.read_bytes += chunk.len();
+        self.read_bytes = self.read_bytes.saturating_add(chunk.len());
+        if let Some(gate) = &self.gate {
+            gate.received(chunk.len());
+        }
         self.deframer.push(chunk);
     }
 }
@@ -178,6 +263,10 @@ impl Outgoing {
         Self {
             stream,
             pushed: BytesMut::new(),
+            unsent: VecDeque::new(),
+            sent_bytes: 0,
+            pool: None,
+            stall: Stall::default(),
             meter: CallMeter::default(),
         }
     }
@@ -185,6 +274,12 @@ impl Outgoing {
     /// Counts all further messages and the end of the call.
     pub(super) fn counted_by(self, meter: CallMeter) -> Self {
         Self { meter, ..self }
+    }
+
+    /// Says that the messages count in `pool`. If the client stalls while that is short, the stream is reset, and
+    /// [`Outgoing::ready`] fails.
+    pub fn holds_memory_of(&mut self, pool: &Pool) {
+        self.pool = Some(pool.clone());
     }
 
     /// Queues one encoded message without waiting. Call [`Outgoing::ready`] regularly to limit how
@@ -205,6 +300,12 @@ impl Outgoing {
     pub fn try_send_framed(&mut self, messages: Bytes) {
         self.meter.sent(&messages);
         self.queue(messages);
+    }
+
+    /// Like [`Outgoing::try_send_framed`], where the last message continues in `rest`.
+    pub fn try_send_split(&mut self, messages: Bytes, rest: Bytes) {
+        self.try_send_framed(messages);
+        self.queue(rest);
     }
 
     /// Adds a message to the next DATA frame, which [`Outgoing::flush`] sends. Small messages
@@ -243,18 +344,59 @@ impl Outgoing {
     /// Like [`Outgoing::ready`], for hand-written futures.
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
         self.flush();
+        ready!(self.poll_unsent(cx))?;
         loop {
             // Request one more byte than is queued. If there is capacity for it, everything queued
             // fits too.
             self.stream.reserve_capacity(1);
             if self.stream.capacity() > 0 {
+                self.stall.end();
                 return Poll::Ready(Ok(()));
             }
-            match ready!(self.stream.poll_capacity(cx)) {
-                Some(Ok(_)) => {}
-                Some(Err(_)) | None => return Poll::Ready(Err(Closed)),
+            ready!(self.poll_capacity(cx))?;
+        }
+    }
+
+    /// Ready when h2 has taken everything.
+    fn poll_unsent(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
+        while !self.send_unsent() {
+            ready!(self.poll_capacity(cx))?;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Gives h2 what the client's window has room for. Returns true if that was everything.
+    fn send_unsent(&mut self) -> bool {
+        while let Some(mut bytes) = self.unsent.pop_front() {
+            // Request capacity for the whole rest. Then each answer fills whole frames in its turn,
+            // instead of all answers sharing a frame byte by byte.
+            self.stream.reserve_capacity(bytes.len());
+            let room = self.stream.capacity().min(bytes.len());
+            if room > 0 {
+                self.send(bytes.split_to(room));
+            }
+            if !bytes.is_empty() {
+                self.unsent.push_front(bytes);
+            }
+            if room == 0 {
+                return false;
             }
         }
+        true
+    }
+
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
+        match (self.stream.poll_capacity(cx), &self.pool) {
+            (Poll::Ready(Some(Ok(_))), _) => return Poll::Ready(Ok(())),
+            (Poll::Ready(_), _) => {}
+            (Poll::Pending, None) => return Poll::Pending,
+            (Poll::Pending, Some(pool)) => {
+                ready!(self.stall.poll(cx, self.sent_bytes, &[pool]));
+                self.stream.send_reset(STALLED);
+            }
+        }
+        self.unsent.clear();
+        Poll::Ready(Err(Closed))
     }
 
     /// Waits until the client is gone.
@@ -269,39 +411,52 @@ impl Outgoing {
 
     /// Sends one message in pieces as the client's flow-control window allows, then ends the call
     /// with the status OK.
-    pub(super) async fn finish_with(mut self, mut framed: Bytes) {
-        while !framed.is_empty() {
-            // Request capacity for the whole rest. Then each answer fills whole frames in its turn,
-            // instead of all answers sharing a frame byte by byte.
-            self.stream.reserve_capacity(framed.len());
-            let piece = self.stream.capacity().min(framed.len());
-            if piece > 0 {
-                self.queue(framed.split_to(piece));
-            } else if !matches!(
-                poll_fn(|cx| self.stream.poll_capacity(cx)).await,
-                Some(Ok(_))
-            ) {
-                return;
-            }
-        }
-        self.finish(GrpcStatus::OK);
+    pub(super) async fn finish_with(mut self, framed: Bytes) {
+        self.unsent.push_back(framed);
+        self.finish_later(GrpcStatus::OK).await;
     }
 
     /// Ends the call after everything queued.
     pub fn finish(mut self, status: GrpcStatus) {
         self.flush();
-        self.meter.end(status.code, &[]);
-        let _gone = self.stream.send_trailers(trailers(&status));
+        if !self.unsent.is_empty() {
+            return spawn_local(self.finish_later(status));
+        }
+        self.send_status(&status);
     }
 
-    /// Ends the requests of a call that this side has started.
+    async fn finish_later(mut self, status: GrpcStatus) {
+        if poll_fn(|cx| self.poll_unsent(cx)).await.is_ok() {
+            self.send_status(&status);
+        }
+    }
+
+    fn send_status(mut self, status: &GrpcStatus) {
+        self.meter.end(status.code, &[]);
+        let _gone = self.stream.send_trailers(trailers(status));
+    }
+
+    /// Ends the requests of a call that this side has started. [`Outgoing::ready`] must have followed the last one.
     pub(super) fn half_close(mut self) {
         self.flush();
         let _gone = self.stream.send_data(Bytes::new(), true);
     }
 
-    /// Queues bytes on the stream. This fails only if the client is gone.
-    pub(super) fn queue(&mut self, bytes: Bytes) {
+    /// Queues bytes on the stream. Up to a frame goes to h2 whatever the client's window, so that it is not split.
+    fn queue(&mut self, bytes: Bytes) {
+        match bytes.len() {
+            0 => {}
+            1..=FRAME_BYTES if self.unsent.is_empty() => self.send(bytes),
+            _ => {
+                self.unsent.push_back(bytes);
+                self.send_unsent();
+            }
+        }
+    }
+
+    /// This fails only if the client is gone.
+    fn send(&mut self, bytes: Bytes) {
+        self.sent_bytes = self.sent_bytes.wrapping_add(bytes.len());
         let _gone = self.stream.send_data(bytes, false);
     }
 }

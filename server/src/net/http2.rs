@@ -10,7 +10,9 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Response};
 use http_body::Body as _;
 
+use super::grpc::STALLED;
 use super::http_request::ResponseBody;
+use crate::budget::{Pool, Stall};
 
 /// Whether a request is a gRPC call. This is etcd's rule.
 pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
@@ -23,11 +25,13 @@ pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
 
 const GRPC: &[u8] = b"application/grpc";
 
-/// Sends the answer, without its body if `only_head`. Stops when the client cancels the request or disconnects.
+/// Sends the answer, without its body if `only_head`. Stops when the client cancels the request or disconnects,
+/// or stalls while `pool` is short.
 pub(super) async fn answer(
     answer: impl Future<Output = Response<ResponseBody>>,
     mut respond: SendResponse<Bytes>,
     only_head: bool,
+    pool: Pool,
 ) {
     let answer = tokio::select! {
         answer = answer => answer,
@@ -39,11 +43,15 @@ pub(super) async fn answer(
     if let Ok(stream) = sent
         && !only_head
     {
-        let _gone = send(body, stream).await;
+        let _gone = send(body, stream, &pool).await;
     }
 }
 
-async fn send(mut body: ResponseBody, mut stream: SendStream<Bytes>) -> Result<(), h2::Error> {
+async fn send(
+    mut body: ResponseBody,
+    mut stream: SendStream<Bytes>,
+    pool: &Pool,
+) -> Result<(), h2::Error> {
     loop {
         let frame = tokio::select! {
             frame = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)) => frame,
@@ -53,9 +61,18 @@ async fn send(mut body: ResponseBody, mut stream: SendStream<Bytes>) -> Result<(
             return stream.send_data(Bytes::new(), true);
         };
         let mut rest = frame.into_data().unwrap_or_default();
+        let (whole_bytes, mut stall) = (rest.len(), Stall::default());
         while !rest.is_empty() {
             stream.reserve_capacity(rest.len());
-            let Some(room) = poll_fn(|cx| stream.poll_capacity(cx)).await else {
+            let room = tokio::select! {
+                biased;
+                room = poll_fn(|cx| stream.poll_capacity(cx)) => room,
+                () = poll_fn(|cx| stall.poll(cx, whole_bytes - rest.len(), &[pool])) => {
+                    stream.send_reset(STALLED);
+                    None
+                }
+            };
+            let Some(room) = room else {
                 return Ok(());
             };
             let room = room?.min(rest.len());

@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use tokio::sync::mpsc;
 
 use super::Traffic;
+use super::frames::StreamWindows;
 use super::loopback::Loopback;
 use super::socket::Client;
 
@@ -38,9 +39,17 @@ pub enum RequestBody {
     /// Of HTTP/1.1.
     Http1(Incoming),
     /// Of HTTP/2.
-    Http2(RecvStream),
+    Http2(Http2Body),
     /// The messages of a WebSocket, each as one line. It ends only with the connection.
     WebSocket(mpsc::Receiver<Bytes>),
+}
+
+/// The body of a request over HTTP/2.
+pub struct Http2Body {
+    stream: RecvStream,
+    /// None once the stream has its full window.
+    windows: Option<Rc<StreamWindows>>,
+    read_bytes: usize,
 }
 
 /// The body of an answer.
@@ -61,6 +70,31 @@ pub struct WebSocketCall {
     pub start: Box<dyn FnOnce(RequestBody) -> LocalBoxFuture<'static, ResponseBody>>,
 }
 
+impl Http2Body {
+    pub(super) fn new(stream: RecvStream, windows: Rc<StreamWindows>) -> Self {
+        Self {
+            stream,
+            windows: Some(windows),
+            read_bytes: 0,
+        }
+    }
+
+    fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, h2::Error>> {
+        if let Some(windows) = self
+            .windows
+            .take_if(|it| it.is_nearly_used(self.read_bytes))
+        {
+            windows.open(&self.stream);
+        }
+        let piece = ready!(self.stream.poll_data(cx)).transpose()?;
+        if let Some(piece) = &piece {
+            self.read_bytes = self.read_bytes.saturating_add(piece.len());
+            self.stream.flow_control().release_capacity(piece.len())?;
+        }
+        Poll::Ready(Ok(piece))
+    }
+}
+
 impl Body for RequestBody {
     type Data = Bytes;
     type Error = Box<dyn Error>;
@@ -76,11 +110,7 @@ impl Body for RequestBody {
                 Poll::Ready(frame.map(|frame| Ok(frame?)))
             }
             Self::Http2(body) => {
-                let piece = ready!(body.poll_data(cx)).transpose()?;
-                if let Some(piece) = &piece {
-                    body.flow_control().release_capacity(piece.len())?;
-                }
-                Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
+                Poll::Ready(ready!(body.poll_piece(cx))?.map(|it| Ok(Frame::data(it))))
             }
             Self::WebSocket(lines) => lines
                 .poll_recv(cx)

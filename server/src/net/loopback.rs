@@ -17,30 +17,51 @@ use super::connection::{SMALL_FRAMES_BUDGET_BYTES, serve_http2};
 use super::grpc::{Closed, Incoming, Outgoing, ROLE};
 use super::socket::{Client, ClientSocket};
 use super::{ConnectionLimits, Handler};
+use crate::budget::{Budget, Pool, Reservation, SMALL_ANSWER_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::task::spawn_local;
 
 /// The size of the pipe's buffer in each direction.
 const PIPE_BYTES: usize = 64 << 10;
-/// The flow-control window. It has room for a few messages of a snapshot.
-const WINDOW_BYTES: u32 = 1 << 20;
+/// The flow-control window. What it lets through is not counted in the budget.
+const WINDOW_BYTES: u32 = 128 << 10;
+/// How often a message is in memory while the gateway converts it: once as it came, and up to twice as text.
+const COPIES: usize = 3;
 
 /// The connection. The first call opens it, and dropping it closes it.
 pub struct Loopback {
     /// Starts a task that serves the other end of the pipe.
     serve: Box<dyn Fn(ClientSocket)>,
     requests: OnceCell<SendRequest<Bytes>>,
+    limits: Rc<ConnectionLimits>,
 }
 
 /// Sends the requests of one call. Dropping it before [`Requests::finish`] resets the call.
 pub struct Requests(Outgoing);
 
 /// Receives the answers of one call.
-pub enum Answers {
+pub struct Answers {
+    state: State,
+    pool: Pool,
+    /// Whether a large message waits for memory. The only answer of a call must not: the service holds memory for it.
+    waits: bool,
+    reservation: Option<Reservation>,
+    /// The memory for the message that is being read.
+    memory: Option<Share>,
+}
+
+enum State {
     /// The headers have not arrived.
     Awaited(ResponseFuture),
-    /// The headers have arrived.
-    Open(Incoming),
+    Open(Box<Incoming>),
+}
+
+/// A message of an answer.
+pub struct Received {
+    /// The message without its prefix.
+    pub message: Bytes,
+    /// The memory for it and its text, unless it is small.
+    pub memory: Option<Share>,
 }
 
 impl Loopback {
@@ -49,29 +70,50 @@ impl Loopback {
         handler: Rc<impl Handler>,
         stopping: watch::Receiver<bool>,
     ) -> Self {
+        let own_limits = limits.clone();
         let serve = move |socket| {
             let (limits, handler, stopping) = (limits.clone(), handler.clone(), stopping.clone());
             // As in etcd, the common name in a client's certificate does not identify a user here.
-            let client = Client::default();
+            let client = Client {
+                is_gateway: true,
+                ..Client::default()
+            };
             spawn_local(serve_http2(socket, client, None, limits, handler, stopping));
         };
         Self {
             serve: Box::new(serve),
             requests: OnceCell::new(),
+            limits: own_limits,
         }
     }
 
-    /// Starts a call.
+    /// The member's memory budget.
+    pub fn budget(&self) -> &Budget {
+        &self.limits.budget
+    }
+
+    /// Starts a call. `is_stream` says whether it may have many answers.
     ///
     /// # Errors
     /// The member is stopping.
-    pub async fn call(&self, head: Request<()>) -> Result<(Requests, Answers), GrpcStatus> {
+    pub async fn call(
+        &self,
+        head: Request<()>,
+        is_stream: bool,
+    ) -> Result<(Requests, Answers), GrpcStatus> {
         let begun = async {
             let requests = self.requests.get_or_try_init(|| self.open()).await?;
             requests.clone().ready().await?.send_request(head, false)
         };
         let (answer, requests) = begun.await.map_err(|_| Refusal::Stopped)?;
-        Ok((Requests(Outgoing::over(requests)), Answers::Awaited(answer)))
+        let answers = Answers {
+            state: State::Awaited(answer),
+            pool: self.budget().answers.clone(),
+            waits: is_stream,
+            reservation: None,
+            memory: None,
+        };
+        Ok((Requests(Outgoing::over(requests)), answers))
     }
 
     async fn open(&self) -> Result<SendRequest<Bytes>, h2::Error> {
@@ -116,21 +158,36 @@ impl Answers {
     pub fn poll_message(
         &mut self,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<Option<Bytes>, GrpcStatus>> {
-        if let Self::Awaited(answer) = self {
+    ) -> Poll<Result<Option<Received>, GrpcStatus>> {
+        if let State::Awaited(answer) = &mut self.state {
             let (head, body) = ready!(Pin::new(answer).poll(cx))
                 .map_err(|_| Refusal::Stopped)?
                 .into_parts();
             // The answer to a refused call has only headers, which then contain the status.
             check_status(&head.headers)?;
             // Answers of the member's own services need no size limit.
-            *self = Self::Open(Incoming::new(body, usize::MAX, false));
+            self.state = State::Open(Box::new(Incoming::new(body, usize::MAX, false, None)));
         }
-        let Self::Open(incoming) = self else {
+        let State::Open(incoming) = &mut self.state else {
             return Poll::Ready(Ok(None));
         };
+        let bytes = ready!(incoming.poll_size(cx));
+        if bytes > SMALL_ANSWER_BYTES && self.memory.is_none() {
+            self.memory = Some(if self.waits {
+                let reservation = self
+                    .reservation
+                    .get_or_insert_with(|| self.pool.take(COPIES * bytes));
+                ready!(Pin::new(reservation).poll(cx))
+            } else {
+                self.pool.charge(COPIES * bytes)
+            });
+            self.reservation = None;
+        }
         match ready!(incoming.poll_message(cx))? {
-            Some(message) => Poll::Ready(Ok(Some(message))),
+            Some(message) => {
+                let memory = self.memory.take();
+                Poll::Ready(Ok(Some(Received { message, memory })))
+            }
             None => {
                 let trailers = ready!(incoming.poll_trailers(cx));
                 Poll::Ready(check_status(&trailers).map(|()| None))

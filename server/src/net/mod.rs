@@ -16,12 +16,14 @@ mod gzip;
 mod http1;
 mod http2;
 mod http_request;
+mod intake;
 mod listener;
 mod loopback;
 mod protocol;
 pub(crate) mod rejection;
 mod shard;
 mod socket;
+mod stall_guard;
 mod websocket;
 
 #[cfg(test)]
@@ -37,12 +39,13 @@ use http::Response;
 pub(crate) use backlog::Backlog;
 pub use call::{Call, Responder};
 
+use crate::budget::Budget;
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 
-pub use http_request::{HttpRequest, RequestBody, ResponseBody, WebSocketCall};
+pub use http_request::{Http2Body, HttpRequest, RequestBody, ResponseBody, WebSocketCall};
 pub use listener::{Bound, SocketFiles, bind};
-pub use loopback::{Answers, Loopback, Requests};
+pub use loopback::{Answers, Loopback, Received, Requests};
 pub use shard::{Shards, StartShards};
 
 /// The most bytes in the headers of a request, in either version of HTTP: the limit of Go's server.
@@ -89,4 +92,6 @@ pub struct ConnectionLimits {
     pub keepalive: Keepalive,
     /// How long open calls may continue after the member begins to stop.
     pub drain: Duration,
+    /// The memory that all connections share.
+    pub budget: Budget,
 }

@@ -21,4 +21,6 @@ pub struct Client {
     pub common_name: Option<Arc<str>>,
     /// Whether the connection uses TLS.
     pub encrypted: bool,
+    /// Whether it is the member's own gateway, which has taken the memory for its requests already.
+    pub is_gateway: bool,
 }

@@ -1,5 +1,6 @@
 //! Tests of the client port with an HTTP/2 client.
 
+mod budget;
 mod invalid_input;
 mod unresponsive_clients;
 
@@ -25,6 +26,7 @@ use tokio::time::timeout;
 use super::{
     Call, ConnectionLimits, Handler, HttpRequest, ResponseBody, Shards, StartShards, Traffic, bind,
 };
+use crate::budget::Budget;
 use crate::config::{Keepalive, ListenAddress, WarnAfter};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::{ClientMeter, ShardCalls};
@@ -106,6 +108,14 @@ impl Port {
     }
 
     fn with(keepalive: Keepalive) -> Self {
+        Self::start(keepalive, Budget::new(4 << 30, LIMIT_BYTES))
+    }
+
+    fn within(budget: &Budget) -> Self {
+        Self::start(Keepalive::default(), budget.clone())
+    }
+
+    fn start(keepalive: Keepalive, budget: Budget) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let (stop, stopping) = watch::channel(false);
         let pages = Arc::new(AtomicUsize::new(0));
@@ -122,6 +132,7 @@ impl Port {
             max_concurrent_streams: u32::MAX,
             keepalive,
             drain,
+            budget,
         };
         let shards = StartShards {
             count: 1,

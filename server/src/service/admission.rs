@@ -1,10 +1,11 @@
 //! Slows writers down while the queue of proposals is full.
 //!
-//! The message of a call that writes is read only while the queue has room. Otherwise HTTP/2's flow control stops its client.
-//! Calls take turns in the order of their arrival, and none is refused.
+//! A call that writes waits with its message, which counts in the memory budget. When that is used up, HTTP/2's flow control
+//! stops the clients of large writes. Calls take turns in the order of their arrival, but small ones do not wait behind large
+//! ones.
 
 use std::future::poll_fn;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use keystead_raft::{Consensus, Urgency};
@@ -13,24 +14,29 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use super::routes::Route;
+use crate::budget::Budget;
 use crate::error::GrpcStatus;
 use crate::net::Call;
 use crate::rpc::KvOperation;
 
-/// A transaction up to this size is read without room, to see whether it writes. Each stream costs about a kilobyte anyway.
+/// A transaction up to this size is decoded before its turn, to see whether it writes.
 const PEEK_BYTES: usize = 4 << 10;
 
 /// The calls of one shard that wait for room. Deletions and the like do not wait behind puts.
 pub(super) struct Admission {
     consensus: Consensus,
+    budget: Budget,
+    large: Semaphore,
     bulk: Semaphore,
     normal: Semaphore,
 }
 
 impl Admission {
-    pub(super) fn new(consensus: Consensus) -> Self {
+    pub(super) fn new(consensus: Consensus, budget: Budget) -> Self {
         Self {
             consensus,
+            budget,
+            large: Semaphore::new(1),
             bulk: Semaphore::new(1),
             normal: Semaphore::new(1),
         }
@@ -40,9 +46,8 @@ impl Admission {
     pub(super) fn must_wait(&self, route: &Route, call: &mut Call) -> Option<Urgency> {
         let urgency = route.urgency?;
         let mut unregistered = Context::from_waker(Waker::noop());
-        let is_ready = self.consensus.has_room(urgency)
-            && self.turn(urgency).available_permits() > 0
-            && call.poll_message(&mut unregistered).is_ready();
+        let is_ready =
+            call.poll_message(&mut unregistered).is_ready() && self.is_free(call, urgency);
         (!is_ready).then_some(urgency)
     }
 
@@ -66,44 +71,51 @@ impl Admission {
         read.map_err(|_| GrpcStatus::deadline_exceeded())?
     }
 
-    /// A call gives up its turn while it waits for more of its message, so a slow client delays no other.
+    /// A call takes its turn only when its message is complete, so a slow client delays no other.
     async fn read(
         &self,
         route: &Route,
         call: &mut Call,
         urgency: Urgency,
     ) -> Result<Option<SemaphorePermit<'_>>, GrpcStatus> {
-        if only_reads(route, call).await {
-            call.room_for_answer().await;
+        poll_fn(|cx| call.poll_message(cx)).await;
+        let Some(bytes) = call.message().map(|message| message.len()) else {
+            // The method refuses the call.
+            return Ok(None);
+        };
+        call.room_for_answer().await?;
+        if only_reads(route, call) {
             return Ok(None);
         }
-        loop {
-            call.room_for_answer().await;
-            let permit = tokio::select! {
-                biased;
-                _ = poll_fn(|cx| call.poll_closed(cx)) => return Err(GrpcStatus::cancelled()),
-                permit = self.next_turn(urgency) => permit,
-            };
-            if poll_fn(|cx| Poll::Ready(call.poll_message(cx)))
-                .await
-                .is_ready()
-            {
-                return Ok(Some(permit));
-            }
-            drop(permit);
-            // The stream wakes this task when more has arrived.
-            futures::pending!();
+        let is_counted = self.is_large(call) || self.is_free(call, urgency);
+        let _place = (!is_counted)
+            .then(|| self.budget.place_for_small(bytes))
+            .transpose()?;
+        let turn = self.turn(call, urgency);
+        let next_turn = async {
+            let permit = turn.acquire().await;
+            self.consensus.room(urgency).await;
+            permit.expect("the semaphore is never closed")
+        };
+        tokio::select! {
+            biased;
+            _ = poll_fn(|cx| call.poll_closed(cx)) => Err(GrpcStatus::cancelled()),
+            permit = next_turn => Ok(Some(permit)),
         }
     }
 
-    async fn next_turn(&self, urgency: Urgency) -> SemaphorePermit<'_> {
-        let permit = self.turn(urgency).acquire().await;
-        self.consensus.room(urgency).await;
-        permit.expect("the semaphore is never closed")
+    fn is_free(&self, call: &Call, urgency: Urgency) -> bool {
+        self.consensus.has_room(urgency) && self.turn(call, urgency).available_permits() > 0
     }
 
-    fn turn(&self, urgency: Urgency) -> &Semaphore {
+    fn is_large(&self, call: &Call) -> bool {
+        let small_bytes = self.budget.small_request_bytes();
+        call.message().is_some_and(|it| it.len() > small_bytes)
+    }
+
+    fn turn(&self, call: &Call, urgency: Urgency) -> &Semaphore {
         match urgency {
+            Urgency::Bulk if self.is_large(call) => &self.large,
             Urgency::Bulk => &self.bulk,
             Urgency::Normal | Urgency::Essential => &self.normal,
         }
@@ -111,11 +123,11 @@ impl Admission {
 }
 
 /// Whether the call is a short transaction without writes, which needs no turn.
-async fn only_reads(route: &Route, call: &mut Call) -> bool {
+fn only_reads(route: &Route, call: &Call) -> bool {
     if route.rpc.operation != Some(KvOperation::Txn) {
         return false;
     }
-    let message = call.peek(PEEK_BYTES).await;
-    let request = message.and_then(|message| nesting::decode_txn(&message).ok());
+    let message = call.message().filter(|it| it.len() <= PEEK_BYTES);
+    let request = message.and_then(|message| nesting::decode_txn(message).ok());
     request.is_some_and(|request| txn::is_read_only(&request))
 }

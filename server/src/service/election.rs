@@ -202,13 +202,15 @@ impl Election {
             incoming,
             half_closed: false,
         };
+        let answers = &self.member.budget.answers;
+        outgoing.holds_memory_of(answers);
         loop {
             let next = tokio::select! {
                 next = leaders.next() => next,
                 status = client.gone(outgoing) => return status,
             };
             match next {
-                Ok(leader) => outgoing.try_send(leader.encode_to_vec().into()),
+                Ok(leader) => outgoing.try_send(answers.count(leader.encode_to_vec().into())),
                 Err(status) => return without_code(status),
             }
             if outgoing.ready().await.is_err() {

@@ -10,11 +10,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_mvcc::Read as _;
+use keystead_proto::etcdserverpb::request_op::Request;
 use keystead_proto::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, TxnResponse,
+    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    TxnResponse,
 };
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Refusal, Reply, check, nesting, quota, txn};
+use keystead_state::{Allowance, Refusal, Reply, check, nesting, quota, rehearsal, txn};
 
 use super::pending_reads::{PendingReads, overdue};
 use super::store_reads::StoreReads;
@@ -27,6 +29,9 @@ use crate::net::{Call, Responder};
 use crate::proposals::Proposals;
 use crate::role::Needs;
 use crate::task::spawn_local;
+
+/// The record of a write, and the write as a transaction if its answer may have many rows.
+type Write = (Record, Option<TxnRequest>);
 
 /// The KV service of one shard.
 #[derive(Clone)]
@@ -73,7 +78,7 @@ impl Kv {
             let request: PutRequest = decode(&message)?;
             kv.member.admit_cost(quota::put_cost(&request))?;
             check::put(&request)?;
-            Ok(kv.member.record(RecordKind::Put, message)?)
+            Ok((kv.member.record(RecordKind::Put, message)?, None))
         });
     }
 
@@ -81,7 +86,8 @@ impl Kv {
         self.write(call, |kv, message| {
             let request: DeleteRangeRequest = decode(&message)?;
             check::delete_range(&request)?;
-            Ok(kv.member.record(RecordKind::DeleteRange, message)?)
+            let record = kv.member.record(RecordKind::DeleteRange, message)?;
+            Ok((record, request.prev_kv.then(|| as_txn(request))))
         });
     }
 
@@ -97,8 +103,8 @@ impl Kv {
                         kv.answer_txn(request, metadata, responder);
                     })
                 }
-                Ok(_) => match kv.member.record(RecordKind::Txn, message) {
-                    Ok(record) => kv.submit(record, metadata, responder),
+                Ok(request) => match kv.member.record(RecordKind::Txn, message) {
+                    Ok(record) => kv.submit((record, Some(request)), metadata, responder),
                     Err(refusal) => responder.refuse(&refusal.into()),
                 },
                 Err(status) => responder.refuse(&status),
@@ -122,19 +128,20 @@ impl Kv {
     fn write(
         &self,
         call: Call,
-        admit: impl FnOnce(&Self, Bytes) -> Result<Record, GrpcStatus> + 'static,
+        admit: impl FnOnce(&Self, Bytes) -> Result<Write, GrpcStatus> + 'static,
     ) {
         let kv = self.clone();
         call.unary(
             move |message, metadata, responder| match admit(&kv, message) {
-                Ok(record) => kv.submit(record, metadata, responder),
+                Ok(write) => kv.submit(write, metadata, responder),
                 Err(status) => responder.refuse(&status),
             },
         );
     }
 
-    /// Proposes a record for the caller. Permissions are checked when the record is applied.
-    fn submit(&self, mut record: Record, metadata: Metadata, responder: Responder) {
+    /// Proposes a record for the caller. Permissions are checked when the record is applied. A write whose answer
+    /// may be large first waits for the memory, or is refused.
+    fn submit(&self, (mut record, request): Write, metadata: Metadata, responder: Responder) {
         let timeout = metadata.timeout;
         identify(
             self,
@@ -143,7 +150,17 @@ impl Kv {
             responder,
             move |kv, caller, responder| {
                 caller.sign(&mut record);
-                kv.proposals.submit(record, responder, timeout);
+                let Some(request) = request.filter(rehearsal::is_needed) else {
+                    return kv.proposals.submit(record, responder, timeout);
+                };
+                let proposals = kv.proposals.clone();
+                kv.store_reads.read(
+                    responder,
+                    move |member: &LocalMember, allowance: &mut Allowance| {
+                        rehearse(member, &request, &caller, allowance)
+                    },
+                    move |(), responder| proposals.submit(record, responder, timeout),
+                );
             },
         );
     }
@@ -200,11 +217,14 @@ impl Kv {
             metadata,
             responder,
             move |kv, caller, responder| {
-                kv.store_reads.answer(responder, move |member| {
-                    let mut response = read_for(member, &request, &caller)?;
-                    member.headers.complete(&mut response.header);
-                    Ok(framed(&response))
-                });
+                kv.store_reads.answer(
+                    responder,
+                    move |member: &LocalMember, allowance: &mut Allowance| {
+                        let mut response = read_for(member, &request, &caller, allowance)?;
+                        member.headers.complete(&mut response.header);
+                        Ok(framed(&response))
+                    },
+                );
             },
         );
     }
@@ -229,19 +249,43 @@ pub(super) fn read_range(message: Bytes) -> Result<RangeRequest, GrpcStatus> {
     Ok(request)
 }
 
+fn as_txn(request: DeleteRangeRequest) -> TxnRequest {
+    let request = Some(Request::RequestDeleteRange(request));
+    TxnRequest {
+        success: vec![RequestOp { request }],
+        ..TxnRequest::default()
+    }
+}
+
+/// Counts the answer to a write in `allowance`. A caller without permission learns nothing: the log refuses its write.
+fn rehearse(
+    member: &LocalMember,
+    request: &TxnRequest,
+    caller: &Caller,
+    allowance: &mut Allowance,
+) -> Result<(), Refusal> {
+    let reader = &member.reader;
+    match caller.permit(reader, |_, caller| reader.permit_txn(caller, request)) {
+        Ok(()) => rehearsal::rehearse(&reader.store().view(), request, allowance),
+        Err(_) => Ok(()),
+    }
+}
+
 /// Executes a read-only transaction.
 fn read_for(
     member: &LocalMember,
     request: &TxnRequest,
     caller: &Caller,
+    allowance: &mut Allowance,
 ) -> Result<TxnResponse, Refusal> {
     let reader = &member.reader;
     caller.permit(reader, |_, caller| reader.permit_txn(caller, request))?;
+    let unused = *allowance;
     let response = loop {
         let view = reader.store().view();
-        match txn::read(&view, request) {
+        match txn::read(&view, request, allowance) {
             // A compaction passed the latest revision while the read waited for the disk.
-            Err(Refusal::Compacted) if view.revision() < view.compacted() => {}
+            Err(Refusal::Compacted) if view.revision() < view.compacted() => *allowance = unused,
             response => break response?,
         }
     };

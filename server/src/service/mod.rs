@@ -3,6 +3,7 @@
 
 mod admission;
 mod auth;
+mod budgeted_read;
 mod client_requests;
 mod cluster;
 mod downgrade;
@@ -96,7 +97,7 @@ impl Services {
         let changes = hub.changes();
         metrics.watch.get_or_init(|| hub.metrics());
         Self {
-            admission: Admission::new(member.consensus.clone()),
+            admission: Admission::new(member.consensus.clone(), member.budget.clone()),
             kv: Kv::new(member.clone(), proposals.clone()),
             watch: Watch::new(member.clone(), hub, stream_monitor.clone()),
             lease: Lease::new(
@@ -171,8 +172,17 @@ impl Services {
 /// Starts the shard's watch hub.
 fn start_hub(member: &Arc<LocalMember>, hub_queue: Arc<HubQueue>) -> Rc<Hub<StoredHistory>> {
     let history = StoredHistory::new(member.reader.store().clone(), member.readers.clone());
-    let limits = Limits::new(member.config.max_request_bytes);
-    let hub = Hub::new(history, Box::new(member.headers.clone()), hub_queue, limits);
+    let limits = Limits {
+        previous_bytes: member.budget.largest_revision_bytes(),
+        ..Limits::new(member.config.max_request_bytes)
+    };
+    let hub = Hub::new(
+        history,
+        Box::new(member.headers.clone()),
+        hub_queue,
+        member.shared_events.clone(),
+        limits,
+    );
     let running = hub.clone();
     spawn_local(async move { running.run().await });
     hub

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::{Query, Read, Row};
 use keystead_proto::etcdserverpb::range_request::SortTarget;
 use keystead_proto::etcdserverpb::{RangeRequest, ResponseHeader};
-use keystead_state::{RangeAnswer, Refusal, range};
+use keystead_state::{Allowance, RangeAnswer, Refusal, range};
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
 
@@ -43,7 +43,9 @@ pub(super) fn answer(
         return responder.refuse(&refusal.into());
     }
     let is_large = is_large(member, &request);
-    let read = move |member: &LocalMember| encode(member, &request, &caller);
+    let read = move |member: &LocalMember, allowance: &mut Allowance| {
+        encode(member, &request, &caller, allowance)
+    };
     if is_large {
         reads.answer_later(responder, read);
     } else {
@@ -62,8 +64,13 @@ pub(super) fn stream_message(header: Option<ResponseHeader>, answer: &RangeAnswe
     frame.freeze()
 }
 
-fn encode(member: &LocalMember, request: &RangeRequest, caller: &Caller) -> Result<Bytes, Refusal> {
-    let answer = range::range(member.reader.store(), request)?;
+fn encode(
+    member: &LocalMember,
+    request: &RangeRequest,
+    caller: &Caller,
+    allowance: &mut Allowance,
+) -> Result<Bytes, Refusal> {
+    let answer = range::within(member.reader.store(), request, allowance)?;
     caller.still_permitted(&member.reader)?;
     member.require_role(Needs::Data)?;
     let header = member.headers.at(answer.current);

@@ -8,10 +8,12 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::KeyValueRef;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use keystead_state::{RangeAnswer, Refusal};
+use keystead_state::{Allowance, RangeAnswer, Refusal, range};
 
+use super::budgeted_read::{BudgetedRead, Counted, at_once};
 use super::kv::{read_barrier, read_range};
 use super::range_answer::stream_message;
+use crate::budget::GRPC_COPIES;
 use crate::error::GrpcStatus;
 use crate::local_member::LocalMember;
 use crate::net::Call;
@@ -30,6 +32,7 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
         return;
     };
     let member = member.clone();
+    outgoing.holds_memory_of(&member.budget.answers);
     spawn_local(async move {
         match stream(&member, &metadata, &mut incoming, &mut outgoing).await {
             Ok(()) => outgoing.finish(GrpcStatus::OK),
@@ -39,7 +42,7 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
 }
 
 async fn stream(
-    member: &LocalMember,
+    member: &Arc<LocalMember>,
     metadata: &Metadata,
     incoming: &mut Incoming,
     outgoing: &mut Outgoing,
@@ -114,11 +117,39 @@ impl Chunks {
     }
 
     /// Reads the next chunk and encodes its message.
-    async fn next(&mut self, member: &LocalMember) -> Result<Bytes, Refusal> {
-        self.rest.limit = self
-            .remaining
-            .map_or(self.rows, |remaining| remaining.min(self.rows));
-        let mut answer = member.range(self.rest.clone()).await?;
+    async fn next(&mut self, member: &Arc<LocalMember>) -> Result<Bytes, Refusal> {
+        let (answer, memory) = loop {
+            match self.read(member).await {
+                Err(Refusal::AnswerTooLarge { .. }) if self.rows > 1 => self.rows /= 2,
+                counted => break counted?,
+            }
+        };
+        let message = self.encode(member, answer);
+        Ok(match memory {
+            Some(memory) => memory.attach(message),
+            None => message,
+        })
+    }
+
+    async fn read(&self, member: &Arc<LocalMember>) -> Result<Counted<RangeAnswer>, Refusal> {
+        let request = RangeRequest {
+            limit: self.remaining.unwrap_or(i64::MAX).min(self.rows),
+            ..self.rest.clone()
+        };
+        let read = move |member: &LocalMember, allowance: &mut Allowance| {
+            range::within(member.reader.store(), &request, allowance)
+        };
+        match at_once(member, GRPC_COPIES, &read) {
+            Some(counted) => counted,
+            None => {
+                BudgetedRead::new(member.clone(), GRPC_COPIES, read)
+                    .finish()
+                    .await
+            }
+        }
+    }
+
+    fn encode(&mut self, member: &LocalMember, mut answer: RangeAnswer) -> Bytes {
         let first_revision = *self.first_revision.get_or_insert(answer.current);
         if self.rest.revision <= 0 {
             self.rest.revision = answer.current;
@@ -128,16 +159,13 @@ impl Chunks {
         self.done = !answer.more || self.remaining == Some(0);
         if self.done {
             answer.count += self.sent;
-            return Ok(stream_message(
-                Some(member.headers.at(first_revision)),
-                &answer,
-            ));
+            return stream_message(Some(member.headers.at(first_revision)), &answer);
         }
         self.sent += read;
         self.advance(&answer);
         answer.more = false;
         answer.count = 0;
-        Ok(stream_message(None, &answer))
+        stream_message(None, &answer)
     }
 
     /// Moves to the next key, and adapts the chunk size to the size of the last chunk.

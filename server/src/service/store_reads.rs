@@ -1,4 +1,4 @@
-//! Answers the unary calls that read keys: at once on the shard's thread if that needs no disk, and otherwise from a reader
+//! Answers the unary calls that read keys: at once on the shard's thread if that needs no disk and little memory, and otherwise from a reader
 //! thread.
 
 use std::cell::Cell;
@@ -6,17 +6,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keystead_mvcc::without_waiting;
 use keystead_state::Refusal;
 
+use super::budgeted_read::{BudgetedRead, Counted, StoreRead, at_once};
 use super::waiting_call::WaitingCall;
 use crate::error::GrpcStatus;
 use crate::local_member::LocalMember;
 use crate::net::{Backlog, Responder};
-use crate::readers::Turn;
 use crate::task::spawn_local;
 
-/// Reads of one shard that may wait for a reader thread, as many as may wait for consensus. Further reads are refused.
+/// Reads of one shard that may wait for memory or a reader thread, as many as may wait for consensus. Further reads are refused.
 const MAX_READS: usize = 16 << 10;
 
 /// The reads of one shard.
@@ -36,53 +35,83 @@ impl StoreReads {
         })
     }
 
-    /// Answers with the framed message that `read` returns. `read` may run twice.
-    pub(super) fn answer(
+    /// Answers with the framed message that `read` returns.
+    pub(super) fn answer(self: &Rc<Self>, responder: Responder, read: impl StoreRead<Bytes>) {
+        self.read(responder, read, |frame, responder| responder.answer(frame));
+    }
+
+    /// Like [`answer`](Self::answer), but always on a reader thread.
+    pub(super) fn answer_later(self: &Rc<Self>, responder: Responder, read: impl StoreRead<Bytes>) {
+        self.read_later(responder, read, |frame, responder| responder.answer(frame));
+    }
+
+    /// Passes the result of `read` to `then`, with a responder that keeps the memory for it. Refuses the call if the read fails.
+    pub(super) fn read<T: Send + 'static>(
         self: &Rc<Self>,
         responder: Responder,
-        read: impl Fn(&LocalMember) -> Result<Bytes, Refusal> + Send + 'static,
+        read: impl StoreRead<T>,
+        then: impl FnOnce(T, Responder) + 'static,
     ) {
-        match without_waiting(|| read(&self.member)) {
-            Some(Ok(frame)) => responder.answer(frame),
-            Some(Err(refusal)) => responder.refuse(&refusal.into()),
-            None => self.answer_later(responder, read),
+        match at_once(&self.member, responder.copies(), &read) {
+            Some(result) => pass_on(result.map_err(Into::into), responder, then),
+            None => self.read_later(responder, read, then),
         }
     }
 
-    /// Like [`answer`](Self::answer), but always on a reader thread. The read is dropped if its client leaves first.
-    pub(super) fn answer_later(
+    /// The read is dropped if its client leaves first.
+    fn read_later<T: Send + 'static>(
         self: &Rc<Self>,
-        responder: Responder,
-        read: impl FnOnce(&LocalMember) -> Result<Bytes, Refusal> + Send + 'static,
+        mut responder: Responder,
+        read: impl StoreRead<T>,
+        then: impl FnOnce(T, Responder) + 'static,
     ) {
+        if let Err(refusal) = responder.begin_long_wait() {
+            return responder.refuse(&refusal.into());
+        }
+        let read = BudgetedRead::new(self.member.clone(), responder.copies(), read);
         let (reads, backlog) = (self.clone(), responder.backlog());
         spawn_local(async move {
-            let reading = async {
-                let (turn, member) = (reads.turn(&backlog).await?, reads.member.clone());
-                Ok::<_, GrpcStatus>(turn.run(move || read(&member)).await??)
-            };
             let mut call = WaitingCall::new(responder, None);
-            match call.wait(reading).await {
-                Ok(frame) => call.responder.answer(frame),
-                Err(status) => call.responder.refuse(&status),
-            }
+            let result = call.wait(reads.finish(read, &backlog)).await;
+            pass_on(result, call.responder, then);
         });
     }
 
-    /// Waits for a reader thread. A client that does not read its answers gets none, and has no place in the queue.
-    async fn turn(&self, backlog: &Backlog) -> Result<Turn, Refusal> {
+    /// A client that does not read its answers gets no thread and no memory, and has no place in the queue.
+    async fn finish<T: Send + 'static>(
+        &self,
+        mut read: BudgetedRead<T>,
+        backlog: &Backlog,
+    ) -> Result<Counted<T>, GrpcStatus> {
         loop {
             backlog.room().await;
             if self.waiting.get() == MAX_READS {
-                return Err(Refusal::TooManyRequests);
+                return Err(Refusal::TooManyRequests.into());
             }
             self.waiting.update(|count| count + 1);
-            let _waiting = Waiting(&self.waiting);
-            let turn = self.member.readers.turn().await;
-            if !backlog.is_full() {
-                return Ok(turn);
+            let waiting = Waiting(&self.waiting);
+            let attempt = read.next_attempt().await?;
+            drop(waiting);
+            if !backlog.is_full()
+                && let Some(counted) = read.run(attempt).await?
+            {
+                return Ok(counted);
             }
         }
+    }
+}
+
+fn pass_on<T>(
+    result: Result<Counted<T>, GrpcStatus>,
+    mut responder: Responder,
+    then: impl FnOnce(T, Responder),
+) {
+    match result {
+        Ok((result, memory)) => {
+            responder.keep(memory);
+            then(result, responder);
+        }
+        Err(status) => responder.refuse(&status),
     }
 }
 

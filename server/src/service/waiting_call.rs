@@ -62,7 +62,10 @@ where
     Work:
         AsyncFnOnce(Request, Metadata, &mut WaitingCall) -> Result<Response, GrpcStatus> + 'static,
 {
-    call.unary(move |message, metadata, responder| {
+    call.unary(move |message, metadata, mut responder| {
+        if let Err(refusal) = responder.begin_long_wait() {
+            return responder.refuse(&refusal.into());
+        }
         spawn_local(async move {
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
             let answered = match decode(&message) {

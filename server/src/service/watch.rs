@@ -26,7 +26,7 @@ use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::role::{Needs, RoleMonitor};
 use crate::task::spawn_local;
-use crate::watch::{self, Create, Hub, StoredHistory, Stream};
+use crate::watch::{self, Create, Hub, Messages, StoredHistory, Stream};
 
 /// After sending this much at once, a stream lets other tasks run.
 const YIELD_BYTES: usize = 64 << 10;
@@ -59,7 +59,8 @@ impl Watch {
         }
     }
 
-    async fn serve(self, metadata: Metadata, incoming: Incoming, outgoing: Outgoing) {
+    async fn serve(self, metadata: Metadata, incoming: Incoming, mut outgoing: Outgoing) {
+        outgoing.holds_memory_of(&self.member.budget.events);
         let role = RoleMonitor::new(&self.member, Needs::Data);
         let mut session = Session {
             role: role.clone(),
@@ -101,7 +102,7 @@ struct Session {
 enum Step {
     Request(Bytes),
     HalfClosed,
-    Send(Bytes),
+    Send(Messages),
     Tick,
     End(GrpcStatus),
 }
@@ -121,8 +122,10 @@ impl Session {
                     if let Err(refusal) = self.role.check() {
                         return GrpcStatus::reopen(refusal);
                     }
-                    let large = messages.len() >= YIELD_BYTES;
-                    self.outgoing.try_send_framed(messages);
+                    let large = messages.size_bytes() >= YIELD_BYTES;
+                    for (own, shared) in messages.into_pieces(&self.member.budget.events) {
+                        self.outgoing.try_send_split(own, shared);
+                    }
                     self.writable = false;
                     if large {
                         tokio::task::yield_now().await;

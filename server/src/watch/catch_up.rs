@@ -4,10 +4,14 @@
 //! of the stream whose cursor lies in the part that was read. The stream's task runs the rounds and
 //! yields between them, so a watcher that is a million revisions behind does not delay other
 //! streams. A round that needs the disk is read on a reader thread, one at a time for each stream.
+//!
+//! A round has little memory by itself. A watcher whose next revision needs more is stuck: its stream waits for the budget,
+//! and then reads that revision alone, unless another stream has encoded it meanwhile.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use futures::FutureExt as _;
 use keystead_mvcc::{ReadError, Row};
 use tokio::sync::oneshot;
 
@@ -16,8 +20,8 @@ use super::history::History;
 use super::hub::{Core, Hit};
 use super::message::Head;
 use super::registry::Registry;
-use super::round::{Round, RoundRead};
-use super::send_buffer::HeaderRevision;
+use super::round::{Payment, Round, RoundRead, Stuck};
+use super::send_buffer::{HeaderRevision, Source};
 
 /// The most revisions that a round reads. etcd has the same limit.
 const ROUND_REVISIONS: i64 = 1000;
@@ -26,22 +30,79 @@ const ROUND_WATCHERS: usize = 1024;
 /// With up to this many watchers, each row is compared with every watcher. More are indexed first.
 const COMPARED_WATCHERS: usize = 8;
 
+/// What a round may read outside the budget.
+const UNPAID_BYTES: usize = 512 << 10;
+/// What the first round for a stuck watcher may read: a request of the default size.
+const FIRST_PAID_BYTES: usize = 2 << 20;
+
+const TOO_LARGE: &str = "etcdserver: the previous values of one revision do not fit in the member's memory; read the keys \
+    again and watch from there, or watch without previous values, or raise --memory-budget-bytes";
+
 impl<H: History> Core<H> {
-    /// Runs one round for a stream. Pending while the round waits for the disk.
+    /// Runs one round for a stream. Pending while the round waits for the disk or for memory.
     pub(super) fn catch_up(&mut self, stream: u32, cx: &mut Context<'_>) -> Poll<()> {
         if self.streams[stream as usize].reading.is_none() && !self.cancel_compacted(stream) {
-            self.begin_round(stream);
+            match ready!(self.poll_payment(stream, cx)) {
+                Some((revision, payment)) => self.begin_paid_round(stream, revision, payment),
+                None => self.begin_round(stream),
+            }
         }
         let state = &mut self.streams[stream as usize];
         if let Some(reading) = &mut state.reading {
             let round = ready!(Pin::new(reading).poll(cx));
             state.reading = None;
-            if let Ok(round) = round {
-                self.end_round(stream, round);
+            if let Ok((round, payment)) = round {
+                self.end_round(stream, round, payment);
             }
         }
         self.send_owed_progress(stream);
         Poll::Ready(())
+    }
+
+    /// Returns the revision of the stuck watcher, and the memory for it. None if an ordinary round comes next.
+    fn poll_payment(&mut self, stream: u32, cx: &mut Context<'_>) -> Poll<Option<(i64, Payment)>> {
+        let state = &mut self.streams[stream as usize];
+        let is_still_stuck = |it: &Stuck| state.behind.contains(&(it.revision, it.slot));
+        let Some(mut stuck) = state.stuck.take().filter(is_still_stuck) else {
+            return Poll::Ready(None);
+        };
+        let Poll::Ready(memory) = stuck.memory.poll_unpin(cx) else {
+            state.stuck = Some(stuck);
+            return Poll::Pending;
+        };
+        Poll::Ready(memory.map(|_memory| {
+            let (slot, allowed_bytes) = (stuck.slot, stuck.allowed_bytes);
+            (
+                stuck.revision,
+                Payment {
+                    slot,
+                    allowed_bytes,
+                    _memory,
+                },
+            )
+        }))
+    }
+
+    fn begin_paid_round(&mut self, stream: u32, revision: i64, payment: Payment) {
+        let mut with_previous = Registry::new();
+        if self.watchers[payment.slot as usize].prev_kv {
+            with_previous.insert(self.registry.range(payment.slot), 0);
+        }
+        // The last attempt reads rows of any size. The member has held them before, when it applied them.
+        let is_last = payment.allowed_bytes == self.limits.previous_bytes;
+        let read = RoundRead {
+            from: revision,
+            upto: revision,
+            with_previous,
+            send_buffer_bytes: self.limits.send_buffer_bytes,
+            rows_bytes: if is_last {
+                usize::MAX
+            } else {
+                payment.allowed_bytes
+            },
+            previous_bytes: payment.allowed_bytes,
+        };
+        self.read_round(stream, read, Some(payment));
     }
 
     fn begin_round(&mut self, stream: u32) {
@@ -60,28 +121,55 @@ impl<H: History> Core<H> {
             upto,
             with_previous,
             send_buffer_bytes: self.limits.send_buffer_bytes,
+            rows_bytes: UNPAID_BYTES,
+            previous_bytes: UNPAID_BYTES,
         };
+        self.read_round(stream, read, None);
+    }
+
+    fn read_round(&mut self, stream: u32, read: RoundRead, payment: Option<Payment>) {
         if let Some(round) = self.history.now(|history| read.run(history)) {
-            return self.end_round(stream, round);
+            return self.end_round(stream, round, payment);
         }
         let (sender, reading) = oneshot::channel();
         self.streams[stream as usize].reading = Some(reading);
         self.history.later(Box::new(move |history| {
             if !sender.is_closed() {
-                sender.send(read.run(history)).ok();
+                sender.send((read.run(history), payment)).ok();
             }
         }));
     }
 
     /// Watchers may have come and gone since the round began. Its rows are right for every watcher
     /// whose cursor lies among them.
-    fn end_round(&mut self, stream: u32, round: Round) {
-        match &round.rows {
-            Ok(rows) => self.deliver_history(stream, &round, rows),
+    fn end_round(&mut self, stream: u32, round: Round, payment: Option<Payment>) {
+        let stuck = match &round.rows {
+            Ok(Some(rows)) => self.deliver_history(stream, &round, rows, payment.is_some()),
+            Ok(None) => self.taking_part(stream, round.from, round.from).next(),
             // History was compacted since the round began. The next round cancels the watchers.
-            Err(ReadError::Compacted) => {}
-            Err(error) => self.cancel_unreadable(stream, round.from, error),
+            Err(ReadError::Compacted) => None,
+            Err(error) => return self.cancel_unreadable(stream, round.from, error),
+        };
+        let Some(slot) = stuck else {
+            return;
+        };
+        let tried = payment.filter(|payment| payment.slot == slot);
+        let tried_bytes = tried.map_or(0, |payment| payment.allowed_bytes);
+        if tried_bytes == self.limits.previous_bytes {
+            self.shared.pool().count_refusal();
+            return self.cancel_for(stream, slot, TOO_LARGE);
         }
+        let estimated_bytes = round.missing_bytes.saturating_add(round.missing_bytes / 8);
+        let wanted_bytes = estimated_bytes.max(2 * tried_bytes).max(FIRST_PAID_BYTES);
+        let allowed_bytes = wanted_bytes.min(self.limits.previous_bytes);
+        let revision = self.watchers[slot as usize].cursor;
+        self.streams[stream as usize].stuck = Some(Stuck {
+            slot,
+            revision,
+            allowed_bytes,
+            // The events are in memory twice: as they were read, and encoded.
+            memory: self.shared.memory_for(revision, 2 * allowed_bytes),
+        });
     }
 
     /// The watchers that a round over `from..=upto` serves.
@@ -102,7 +190,14 @@ impl<H: History> Core<H> {
         next.map(|(cursor, _)| *cursor)
     }
 
-    fn deliver_history(&mut self, stream: u32, round: &Round, rows: &[Row]) {
+    /// Returns the first watcher that stays behind although its stream has room.
+    fn deliver_history(
+        &mut self,
+        stream: u32,
+        round: &Round,
+        rows: &[Row],
+        is_paid: bool,
+    ) -> Option<u32> {
         let covered = rows.last().map_or(round.upto, |row| row.revision.main);
         // Watchers at `covered + 1` after this round wait until the others have had their turn.
         self.streams[stream as usize].turn = covered + 2;
@@ -110,13 +205,24 @@ impl<H: History> Core<H> {
         slots.sort_unstable();
         let hits = self.match_behind(&slots, rows);
         self.start_messages(rows.len());
-        let mut rest = hits.as_slice();
+        let source = Source {
+            rows,
+            versions: &round.previous,
+            header_revision: HeaderRevision::Published,
+            is_paid,
+        };
+        let (mut rest, mut stuck) = (hits.as_slice(), None);
         for slot in slots {
             let (own, others) = rest.split_at(rest.partition_point(|hit| hit.0 == slot));
             rest = others;
-            let unsent = self.deliver(slot, own, rows, &round.previous, HeaderRevision::Published);
+            let unsent = self.deliver(slot, own, &source);
             self.move_cursor(slot, unsent.unwrap_or(covered + 1));
+            if unsent.is_some() && self.has_room(stream) {
+                stuck = stuck.or(Some(slot));
+            }
         }
+        self.events.end();
+        stuck
     }
 
     /// Returns the rows that each of `slots` must get, sorted by slot and row.
@@ -188,15 +294,19 @@ impl<H: History> Core<H> {
         tracing::error!(revision = from, %error, "watchers cancelled: history cannot be read");
         let reason = error.to_string();
         for slot in self.slots_behind(stream, from) {
-            let watcher = self.remove_watcher(slot);
-            let head = Head {
-                watch_id: watcher.id,
-                canceled: true,
-                cancel_reason: &reason,
-                ..Head::default()
-            };
-            self.put_message(stream, self.published, head);
+            self.cancel_for(stream, slot, &reason);
         }
+    }
+
+    fn cancel_for(&mut self, stream: u32, slot: u32, reason: &str) {
+        let watcher = self.remove_watcher(slot);
+        let head = Head {
+            watch_id: watcher.id,
+            canceled: true,
+            cancel_reason: reason,
+            ..Head::default()
+        };
+        self.put_message(stream, self.published, head);
     }
 
     /// Returns the stream's watchers that are behind with a cursor of at most `last`.

@@ -19,25 +19,41 @@ pub(super) struct Events {
     arena: Vec<u8>,
     plain: Vec<Option<Range<usize>>>,
     with_previous: Vec<Option<Range<usize>>>,
+    /// The previous version of each row, once it is known. Empty until a watcher needs one.
+    previous: Vec<Option<Option<Bytes>>>,
+    /// The size of those that were read here.
+    read_bytes: usize,
 }
 
-/// If a large batch made the buffer grow beyond this, the next batch shrinks it again.
+/// If a large batch made the buffer grow beyond this, it shrinks again.
 const ARENA_KEPT_BYTES: usize = 1 << 20;
+const KEPT_ROWS: usize = 4096;
+/// The previous versions that one batch reads on the shard's thread, outside the budget. A round reads the others.
+const READ_BYTES: usize = 2 << 20;
 
 impl Events {
-    /// Clears the buffer for a batch of `count` rows.
+    /// Prepares for a batch of `count` rows.
     pub(super) fn start(&mut self, count: usize) {
+        self.plain.resize(count, None);
+        self.with_previous.resize(count, None);
+    }
+
+    /// Frees the events of the batch.
+    pub(super) fn end(&mut self) {
         self.arena.clear();
         self.arena.shrink_to(ARENA_KEPT_BYTES);
         for pieces in [&mut self.plain, &mut self.with_previous] {
             pieces.clear();
-            pieces.resize(count, None);
+            pieces.shrink_to(KEPT_ROWS);
         }
+        self.previous.clear();
+        self.previous.shrink_to(KEPT_ROWS);
+        self.read_bytes = 0;
     }
 
-    /// Encodes row `index` if that has not been done yet, and returns its encoded size. None if its
-    /// previous version is not among `versions` and would have to come from the disk.
-    pub(super) fn prepare(
+    /// Returns the encoded size of row `index`. None if its previous version is not among `versions`, and would have to
+    /// come from the disk or is one too many.
+    pub(super) fn measure(
         &mut self,
         history: &impl History,
         versions: &PreviousVersions,
@@ -45,39 +61,71 @@ impl Events {
         index: u32,
         with_previous: bool,
     ) -> Option<usize> {
-        let index = index as usize;
-        let pieces = if with_previous {
+        let (at, row) = (index as usize, &rows[index as usize]);
+        if let Some(piece) = &self.pieces(with_previous)[at] {
+            return Some(piece.len());
+        }
+        if with_previous {
+            self.previous.resize(rows.len(), None);
+        }
+        if with_previous && self.previous[at].is_none() {
+            self.previous[at] = Some(match versions.get(&row.revision) {
+                Some(version) => version.clone(),
+                None if self.read_bytes >= READ_BYTES => return None,
+                None => {
+                    let version = history.now(|history| previous(history, row))?;
+                    self.read_bytes += version.as_ref().map_or(0, Bytes::len);
+                    version
+                }
+            });
+        }
+        let (_, len) = lengths(row, self.previous_of(index, with_previous));
+        Some(field_len(len))
+    }
+
+    /// Returns a row that [`Events::measure`] has measured in this form. It is encoded only the first time.
+    pub(super) fn piece(&mut self, rows: &[Row], index: u32, with_previous: bool) -> &[u8] {
+        let piece = self.pieces(with_previous)[index as usize].clone();
+        let piece = piece.unwrap_or_else(|| {
+            let mut arena = std::mem::take(&mut self.arena);
+            let start = arena.len();
+            self.encode_into(&mut arena, rows, index, with_previous);
+            self.pieces(with_previous)[index as usize] = Some(start..arena.len());
+            self.arena = arena;
+            start..self.arena.len()
+        });
+        &self.arena[piece]
+    }
+
+    /// Like [`Events::piece`], but appends the row to `out` and keeps no copy.
+    pub(super) fn encode_into(
+        &self,
+        out: &mut Vec<u8>,
+        rows: &[Row],
+        index: u32,
+        with_previous: bool,
+    ) {
+        encode(
+            out,
+            &rows[index as usize],
+            self.previous_of(index, with_previous),
+        );
+    }
+
+    fn pieces(&mut self, with_previous: bool) -> &mut [Option<Range<usize>>] {
+        if with_previous {
             &mut self.with_previous
         } else {
             &mut self.plain
-        };
-        if let Some(piece) = &pieces[index] {
-            return Some(piece.len());
         }
-        let row = &rows[index];
-        let earlier = if !with_previous {
-            None
-        } else if let Some(version) = versions.get(&row.revision) {
-            version.clone()
-        } else {
-            history.now(|history| previous(history, row))?
-        };
-        let start = self.arena.len();
-        encode(&mut self.arena, row, earlier.as_ref());
-        pieces[index] = Some(start..self.arena.len());
-        Some(self.arena.len() - start)
     }
 
-    /// Returns a row that [`Events::prepare`] has encoded in this form.
-    pub(super) fn piece(&self, index: u32, with_previous: bool) -> &[u8] {
-        let pieces = if with_previous {
-            &self.with_previous
-        } else {
-            &self.plain
-        };
-        pieces[index as usize]
-            .clone()
-            .map_or(&[], |piece| &self.arena[piece])
+    fn previous_of(&self, index: u32, with_previous: bool) -> Option<&Bytes> {
+        let known = self
+            .previous
+            .get(index as usize)
+            .filter(|_| with_previous)?;
+        known.as_ref()?.as_ref()
     }
 }
 
@@ -94,21 +142,25 @@ const PREV_KV: u8 = 3 << 3 | 2;
 const KV_KEY: u8 = 1 << 3 | 2;
 const KV_MOD_REVISION: u8 = 3 << 3;
 
-fn encode(out: &mut Vec<u8>, row: &Row, previous: Option<&Bytes>) {
-    let key = key_of(row);
+/// The size of a field of `len` bytes, with its tag and length.
+fn field_len(len: usize) -> usize {
+    1 + varint::len(len as u64) + len
+}
+
+/// The lengths of an event's kv and of the whole event.
+fn lengths(row: &Row, previous: Option<&Bytes>) -> (usize, usize) {
     let kv_len = match row.tombstone {
-        true => {
-            1 + varint::len(key.len() as u64)
-                + key.len()
-                + 1
-                + varint::len(row.revision.main as u64)
-        }
+        true => field_len(key_of(row).len()) + 1 + varint::len(row.revision.main as u64),
         false => row.payload.len(),
     };
-    let previous_len = previous.map_or(0, |kv| 1 + varint::len(kv.len() as u64) + kv.len());
+    let previous_len = previous.map_or(0, |kv| field_len(kv.len()));
     let type_len = if row.tombstone { 2 } else { 0 };
-    let len = type_len + 1 + varint::len(kv_len as u64) + kv_len + previous_len;
-    out.reserve(1 + varint::MAX_LEN + len);
+    (kv_len, type_len + field_len(kv_len) + previous_len)
+}
+
+fn encode(out: &mut Vec<u8>, row: &Row, previous: Option<&Bytes>) {
+    let (kv_len, len) = lengths(row, previous);
+    out.reserve(field_len(len));
     out.push(EVENTS);
     varint::put(out, len as u64);
     if row.tombstone {
@@ -117,6 +169,7 @@ fn encode(out: &mut Vec<u8>, row: &Row, previous: Option<&Bytes>) {
     out.push(KV);
     varint::put(out, kv_len as u64);
     if row.tombstone {
+        let key = key_of(row);
         out.push(KV_KEY);
         varint::put(out, key.len() as u64);
         out.extend_from_slice(key);

@@ -19,11 +19,18 @@ pub trait History {
     fn compacted(&self) -> i64;
 
     /// Returns the rows of the revisions `from..=upto` in order. It returns whole revisions, at
-    /// least one, and stops when they have `max_bytes`.
+    /// least one, and stops when they have `max_bytes`. They never take more than `memory_bytes`:
+    /// None if the first revision does.
     ///
     /// # Errors
     /// [`ReadError::Compacted`] when compaction may have removed rows of `from` or later.
-    fn events(&self, from: i64, upto: i64, max_bytes: usize) -> Result<Vec<Row>, ReadError>;
+    fn events(
+        &self,
+        from: i64,
+        upto: i64,
+        max_bytes: usize,
+        memory_bytes: usize,
+    ) -> Result<Option<Vec<Row>>, ReadError>;
 
     /// Returns one row, or None if it has been compacted.
     ///
@@ -70,8 +77,15 @@ impl History for StoredHistory {
         self.store.compacted()
     }
 
-    fn events(&self, from: i64, upto: i64, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
-        self.store.events(from, upto, max_bytes)
+    fn events(
+        &self,
+        from: i64,
+        upto: i64,
+        max_bytes: usize,
+        memory_bytes: usize,
+    ) -> Result<Option<Vec<Row>>, ReadError> {
+        self.store
+            .events_within(from, upto, max_bytes, memory_bytes)
     }
 
     fn row(&self, revision: Revision) -> Result<Option<Row>, ReadError> {

@@ -14,8 +14,8 @@
 //!   cursor, by reading history up to P.
 //! * Otherwise it is **live** and needs nothing from history. Its cursor counts as P + 1 if the
 //!   stored one is lower. When `dispatch` moves P past a revision, it sends that revision's events to
-//!   every live watcher whose cursor is not above it. If the send buffer is full, or a previous
-//!   version must come from the disk, the watcher falls behind at that revision.
+//!   every live watcher whose cursor is not above it. If the send buffer is full, a previous
+//!   version must come from the disk, or the budget has no memory for a large revision, the watcher falls behind at that revision.
 //!
 //! P moves only in `dispatch` and in `skip`, which never await. A watcher that has read history up
 //! to P is therefore live at once, and gets each revision either live or from history, never both.
@@ -36,11 +36,14 @@ use super::event::{Events, key_of};
 use super::history::{History, PreviousVersions};
 use super::hub_queue::{HubQueue, Pending};
 use super::metrics::WatchMetrics;
+use super::queued_messages::Messages;
 use super::registry::Registry;
-use super::round::Round;
-use super::send_buffer::{HeaderBytes, HeaderRevision};
+use super::round::{Payment, Round, Stuck};
+use super::send_buffer::{HeaderBytes, HeaderRevision, Source};
+use super::shared_events::SharedEvents;
 use super::stream::Stream;
 use super::wait::{Changes, Waits};
+use crate::budget::Share;
 
 /// Encodes the ResponseHeader of watch messages.
 pub trait Headers {
@@ -63,6 +66,10 @@ pub struct Limits {
     /// The size from which a message is split for watchers that accept fragments: etcd's
     /// `max-request-bytes` + 512 KiB.
     pub fragment_bytes: usize,
+    /// From this size on, a watcher's events of one revision are shared with other watchers instead of copied.
+    pub shared_bytes: usize,
+    /// The most previous values of one revision. A watcher that needs more is cancelled.
+    pub previous_bytes: usize,
 }
 
 impl Limits {
@@ -74,6 +81,8 @@ impl Limits {
             shard_bytes: 32 << 20,
             message_bytes: 256 << 10,
             fragment_bytes: max_request_bytes + (512 << 10),
+            shared_bytes: 64 << 10,
+            previous_bytes: 1 << 30,
         }
     }
 }
@@ -92,6 +101,7 @@ impl<H: History> Hub<H> {
         history: H,
         headers: Box<dyn Headers>,
         queue: Arc<HubQueue>,
+        shared: SharedEvents,
         limits: Limits,
     ) -> Rc<Self> {
         let published = history.revision();
@@ -105,6 +115,8 @@ impl<H: History> Hub<H> {
             registry: Registry::new(),
             waits: Waits::new(),
             queued: 0,
+            memory: shared.pool().charge(0),
+            shared,
             events: Events::default(),
             hits: Vec::new(),
             header: HeaderBytes::default(),
@@ -249,8 +261,11 @@ pub(super) struct Core<H> {
     pub(super) watchers: Slab<Watcher>,
     pub(super) registry: Registry,
     waits: Waits,
-    /// The bytes in all send buffers.
+    /// The bytes in all send buffers, without those that they share.
     pub(super) queued: usize,
+    /// Counts `queued` in the budget.
+    pub(super) memory: Share,
+    pub(super) shared: SharedEvents,
     pub(super) events: Events,
     /// Reused between calls: the (watcher, row) pairs of the rows being delivered.
     hits: Vec<Hit>,
@@ -268,7 +283,7 @@ const SLICE_HITS: usize = 64 << 10;
 #[derive(Default)]
 pub(super) struct StreamState {
     /// Whole messages, in order, that the connection has not taken yet.
-    pub(super) send_buffer: Vec<u8>,
+    pub(super) send_buffer: Messages,
     pub(super) waker: Option<Waker>,
     pub(super) watchers: BTreeMap<i64, u32>,
     pub(super) next_id: i64,
@@ -277,8 +292,10 @@ pub(super) struct StreamState {
     /// The cursor from which the next round of catch-up reads.
     pub(super) turn: i64,
     /// The round that is being read on a reader thread.
-    pub(super) reading: Option<oneshot::Receiver<Round>>,
-    /// A live watcher fell behind for a previous version, and some watcher has been behind since.
+    pub(super) reading: Option<oneshot::Receiver<(Round, Option<Payment>)>>,
+    /// The watcher whose next revision needs more memory than a round has by itself.
+    pub(super) stuck: Option<Stuck>,
+    /// A live watcher fell behind for a previous version or for memory, and some watcher has been behind since.
     pub(super) waits_for_disk: bool,
     /// The published revisions at the oldest and the newest progress request that wait for an answer.
     pub(super) owed_progress: Option<(i64, i64)>,
@@ -364,12 +381,15 @@ impl<H: History> Core<H> {
             hits.sort_unstable();
         }
         self.start_messages(rows.len());
-        let none_read = PreviousVersions::new();
+        let source = Source {
+            rows,
+            versions: &PreviousVersions::new(),
+            header_revision: HeaderRevision::LastEvent,
+            is_paid: false,
+        };
         for group in hits.chunk_by(|a, b| a.0 == b.0) {
             let slot = group[0].0;
-            if let Some(unsent) =
-                self.deliver(slot, group, rows, &none_read, HeaderRevision::LastEvent)
-            {
+            if let Some(unsent) = self.deliver(slot, group, &source) {
                 let stream = self.watchers[slot as usize].stream;
                 if self.has_room(stream) {
                     self.streams[stream as usize].waits_for_disk = true;
@@ -378,6 +398,7 @@ impl<H: History> Core<H> {
             }
         }
         self.hits = hits;
+        self.events.end();
         if let Some(last) = rows.last() {
             self.published = last.revision.main;
         }

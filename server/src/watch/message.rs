@@ -55,7 +55,7 @@ impl Head<'_> {
     /// bytes of events.
     pub(super) fn put(&self, out: &mut Vec<u8>, events_len: usize) {
         let len = self.len() + events_len;
-        out.reserve(PREFIX_LEN + len);
+        out.reserve(PREFIX_LEN + self.len());
         out.push(0);
         out.extend_from_slice(&(len as u32).to_be_bytes());
         out.push(HEADER);

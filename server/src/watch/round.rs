@@ -3,11 +3,13 @@
 //! The read needs nothing of the hub, so it can run on a reader thread.
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use keystead_mvcc::{ReadError, Row};
 
 use super::event::key_of;
 use super::history::{History, PreviousVersions, previous};
 use super::registry::Registry;
+use crate::budget::Share;
 
 /// The most bytes of rows that a round reads, about what a send buffer holds. The last revision may
 /// exceed it.
@@ -24,34 +26,63 @@ pub(super) struct RoundRead {
     /// The round ends with the revision at which these keys' events have this many bytes. More
     /// could not be sent, and would be read again.
     pub(super) send_buffer_bytes: usize,
+    /// The rows never take more than this, even within a revision.
+    pub(super) rows_bytes: usize,
+    /// The same for the previous versions, but for the last one.
+    pub(super) previous_bytes: usize,
 }
 
 /// What a round has read.
 pub(super) struct Round {
     pub(super) from: i64,
     pub(super) upto: i64,
-    /// Whole revisions. They may end before `upto`.
-    pub(super) rows: Result<Vec<Row>, ReadError>,
+    /// Whole revisions. They may end before `upto`. None if the first one takes too much memory.
+    pub(super) rows: Result<Option<Vec<Row>>, ReadError>,
     pub(super) previous: PreviousVersions,
+    /// If the first revision lacks previous versions because they take too much memory: about how much they all take.
+    pub(super) missing_bytes: usize,
+}
+
+/// A watcher that waits for the memory to read its next revision.
+pub(super) struct Stuck {
+    pub(super) slot: u32,
+    pub(super) revision: i64,
+    pub(super) allowed_bytes: usize,
+    pub(super) memory: LocalBoxFuture<'static, Option<Share>>,
+}
+
+/// The memory of a round for a stuck watcher.
+pub(super) struct Payment {
+    pub(super) slot: u32,
+    pub(super) allowed_bytes: usize,
+    pub(super) _memory: Share,
 }
 
 impl RoundRead {
     pub(super) fn run(&self, history: &dyn History) -> Round {
-        let mut rows = history.events(self.from, self.upto, ROUND_BYTES);
-        let previous = match &mut rows {
-            Ok(rows) if !self.with_previous.is_empty() => self.previous_versions(history, rows),
-            _ => PreviousVersions::new(),
+        let mut rows = history.events(self.from, self.upto, ROUND_BYTES, self.rows_bytes);
+        let (previous, missing_bytes) = match &mut rows {
+            Ok(Some(rows)) if !self.with_previous.is_empty() => {
+                self.previous_versions(history, rows)
+            }
+            _ => (PreviousVersions::new(), 0),
         };
         Round {
             from: self.from,
             upto: self.upto,
             rows,
             previous,
+            missing_bytes,
         }
     }
 
-    /// Reads the previous versions, and drops the revisions of `rows` for which there is no room.
-    fn previous_versions(&self, history: &dyn History, rows: &mut Vec<Row>) -> PreviousVersions {
+    /// Reads the previous versions, and drops the revisions of `rows` for which there is no room. Also returns
+    /// [`Round::missing_bytes`].
+    fn previous_versions(
+        &self,
+        history: &dyn History,
+        rows: &mut Vec<Row>,
+    ) -> (PreviousVersions, usize) {
         let needs_previous = |row: &&Row| {
             let mut is_watched = false;
             self.with_previous
@@ -60,9 +91,19 @@ impl RoundRead {
         };
         let needing: Vec<&Row> = rows.iter().filter(needs_previous).collect();
         let (mut versions, mut bytes) = (PreviousVersions::new(), 0);
-        let mut last = i64::MAX;
+        let (mut last, mut previous_bytes, mut missing_bytes) = (i64::MAX, 0, 0);
         for (at, row) in needing.iter().enumerate() {
             if row.revision.main > last {
+                break;
+            }
+            if previous_bytes > self.previous_bytes {
+                last = row.revision.main;
+                if rows[0].revision.main < last {
+                    last -= 1;
+                } else {
+                    let all = needing.partition_point(|row| row.revision.main == last);
+                    missing_bytes = (previous_bytes / at).saturating_mul(all);
+                }
                 break;
             }
             if at % PREVIOUS_AHEAD == 0 {
@@ -70,13 +111,15 @@ impl RoundRead {
                 history.read_ahead(&next.filter_map(|row| row.previous).collect::<Vec<_>>());
             }
             let version = previous(history, row);
-            bytes += row.payload.len() + version.as_ref().map_or(0, Bytes::len);
+            let version_bytes = version.as_ref().map_or(0, Bytes::len);
+            previous_bytes += version_bytes;
+            bytes += row.payload.len() + version_bytes;
             versions.insert(row.revision, version);
             if bytes >= self.send_buffer_bytes {
                 last = row.revision.main;
             }
         }
         rows.retain(|row| row.revision.main <= last);
-        versions
+        (versions, missing_bytes)
     }
 }

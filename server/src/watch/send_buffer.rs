@@ -1,12 +1,28 @@
 //! Writes messages to the send buffers of streams, and limits how much they hold. Live events
 //! (`hub.rs`) and catch-up (`catch_up.rs`) both use it.
 
-use bytes::Bytes;
+use std::sync::Arc;
+
 use keystead_mvcc::Row;
 
+use super::event::Events;
 use super::history::{History, PreviousVersions};
-use super::hub::{Core, Headers, Hit, Watcher, wake};
-use super::message::{Head, fragments};
+use super::hub::{Core, Headers, Hit, Limits, Watcher, wake};
+use super::message::{Head, PREFIX_LEN, fragments};
+use super::queued_messages::Messages;
+use super::shared_events::{Block, Selection};
+
+/// The send buffers count in the budget in steps of this size, so that small events cost it nothing.
+const COUNTED_STEP_BYTES: usize = 64 << 10;
+
+/// The rows that are being delivered.
+pub(super) struct Source<'a> {
+    pub(super) rows: &'a [Row],
+    pub(super) versions: &'a PreviousVersions,
+    pub(super) header_revision: HeaderRevision,
+    /// Whether the caller holds the memory for a large revision.
+    pub(super) is_paid: bool,
+}
 
 /// The revision in the header of event messages.
 #[derive(Clone, Copy)]
@@ -25,129 +41,196 @@ impl<H: History> Core<H> {
     }
 
     /// Queues a watcher's events as messages of whole revisions while its stream has room. Returns
-    /// the first revision that did not fit, or that needs a previous version from the disk.
-    pub(super) fn deliver(
-        &mut self,
-        slot: u32,
-        hits: &[Hit],
-        rows: &[Row],
-        versions: &PreviousVersions,
-        header_revision: HeaderRevision,
-    ) -> Option<i64> {
+    /// the first revision that did not fit, or that needs a previous version from the disk, or memory.
+    pub(super) fn deliver(&mut self, slot: u32, hits: &[Hit], source: &Source<'_>) -> Option<i64> {
         let Watcher {
             stream, prev_kv, ..
         } = self.watchers[slot as usize];
-        let revision_of = |hit: &Hit| rows[hit.1 as usize].revision.main;
+        let revision_of = |hit: &Hit| source.rows[hit.1 as usize].revision.main;
         let mut rest = hits;
         while let Some(first) = rest.first() {
             if !self.has_room(stream) {
                 return Some(revision_of(first));
             }
-            let mut count = 0;
-            let mut size = 0;
-            for revision in rest.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
-                if count > 0 && size >= self.limits.message_bytes {
-                    break;
-                }
-                let (events, history) = (&mut self.events, &self.history);
-                let prepare = |hit: &Hit| events.prepare(history, versions, rows, hit.1, prev_kv);
-                let Some(bytes) = revision.iter().map(prepare).sum::<Option<usize>>() else {
-                    break;
-                };
-                size += bytes;
-                count += revision.len();
-            }
+            let (mut count, size) = self.copied_revisions(rest, prev_kv, source);
+            let mut block = None;
             if count == 0 {
-                return Some(revision_of(first));
+                count = rest.partition_point(|hit| revision_of(hit) == revision_of(first));
+                block = self.block_of(&rest[..count], prev_kv, source);
+                if block.is_none() {
+                    return Some(revision_of(first));
+                }
             }
             let (message, later) = rest.split_at(count);
             let last = message.last().map_or(self.published, revision_of);
-            let state = &mut self.streams[stream as usize];
-            state.newest_sent = state.newest_sent.max(last);
-            let revision = match header_revision {
+            let revision = match source.header_revision {
                 HeaderRevision::LastEvent => last,
                 HeaderRevision::Published => self.published,
             };
-            self.put_events(slot, message, size, revision);
+            self.header.encode(&*self.headers, revision);
+            let before = self.streams[stream as usize].send_buffer.own_bytes();
+            match block {
+                Some(block) => self.put_block(slot, &block),
+                None => self.put_copies(slot, message, source.rows, size),
+            }
+            self.watchers[slot as usize].quiet = false;
+            self.metrics.events.add(count as u64);
+            self.note_queued(stream, before, last);
             rest = later;
         }
         None
     }
 
-    fn put_events(&mut self, slot: u32, hits: &[Hit], size: usize, revision: i64) {
-        self.header.encode(&*self.headers, revision);
-        let watcher = &mut self.watchers[slot as usize];
-        watcher.quiet = false;
-        let (number, prev_kv) = (watcher.stream, watcher.prev_kv);
-        let head = Head {
-            header: &self.header.bytes,
-            watch_id: watcher.id,
-            ..Head::default()
-        };
-        let stream = &mut self.streams[number as usize];
-        let before = stream.send_buffer.len();
-        let mut put = |fragment: bool, hits: &[Hit], size: usize| {
-            Head { fragment, ..head }.put(&mut stream.send_buffer, size);
-            for hit in hits {
-                stream
-                    .send_buffer
-                    .extend_from_slice(self.events.piece(hit.1, prev_kv));
-            }
-        };
-        if !watcher.fragment || hits.len() < 2 || head.len() + size < self.limits.fragment_bytes {
-            put(false, hits, size);
-        } else {
-            let sizes: Vec<usize> = hits
-                .iter()
-                .map(|hit| self.events.piece(hit.1, prev_kv).len())
-                .collect();
-            let mut at = 0;
-            for count in fragments(head.len(), &sizes, self.limits.fragment_bytes) {
-                let part = at..at + count;
-                put(
-                    part.end < hits.len(),
-                    &hits[part.clone()],
-                    sizes[part.clone()].iter().sum(),
-                );
-                at = part.end;
-            }
+    /// Returns the number and the size of the first events that make one message of small revisions.
+    fn copied_revisions(
+        &mut self,
+        hits: &[Hit],
+        prev_kv: bool,
+        source: &Source<'_>,
+    ) -> (usize, usize) {
+        let Limits {
+            mut message_bytes,
+            mut shared_bytes,
+            send_buffer_floor_bytes,
+            ..
+        } = self.limits;
+        if self.shared.pool().is_short() {
+            message_bytes = message_bytes.min(send_buffer_floor_bytes);
+            shared_bytes = shared_bytes.min(send_buffer_floor_bytes);
         }
-        self.queued += stream.send_buffer.len() - before;
-        self.metrics.events.add(hits.len() as u64);
-        self.metrics.queued_bytes.set(self.queued as u64);
-        wake(stream);
+        let revision_of = |hit: &Hit| source.rows[hit.1 as usize].revision.main;
+        let (mut count, mut size) = (0, 0);
+        for revision in hits.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
+            if count > 0 && size >= message_bytes {
+                break;
+            }
+            let sizes = self.measure(revision, prev_kv, source);
+            let Some(bytes) = sizes.sum::<Option<usize>>().filter(|it| *it < shared_bytes) else {
+                break;
+            };
+            size += bytes;
+            count += revision.len();
+        }
+        (count, size)
+    }
+
+    /// Finds or encodes the block with the events of one revision. None if previous versions or memory are missing.
+    fn block_of(&mut self, hits: &[Hit], prev_kv: bool, source: &Source<'_>) -> Option<Arc<Block>> {
+        let row_of = |hit: &Hit| &source.rows[hit.1 as usize];
+        let selection = Selection {
+            revision: row_of(hits.first()?).revision.main,
+            with_previous: prev_kv,
+            subs: hits.iter().map(|hit| row_of(hit).revision.sub).collect(),
+        };
+        if let Some(block) = self.shared.find(&selection) {
+            return Some(block);
+        }
+        let sizes: Vec<usize> = self.measure(hits, prev_kv, source).collect::<Option<_>>()?;
+        let (size, pool) = (sizes.iter().sum(), self.shared.pool());
+        let memory = match source.is_paid {
+            true => pool.charge(size),
+            false => pool.try_take(size)?,
+        };
+        let mut encoded = Vec::with_capacity(size);
+        for hit in hits {
+            self.events
+                .encode_into(&mut encoded, source.rows, hit.1, prev_kv);
+        }
+        Some(self.shared.add(selection, encoded, sizes, memory))
+    }
+
+    fn measure(
+        &mut self,
+        hits: &[Hit],
+        prev_kv: bool,
+        source: &Source<'_>,
+    ) -> impl Iterator<Item = Option<usize>> {
+        let (events, history) = (&mut self.events, &self.history);
+        let measure =
+            move |hit: &Hit| events.measure(history, source.versions, source.rows, hit.1, prev_kv);
+        hits.iter().map(measure)
+    }
+
+    fn put_copies(&mut self, slot: u32, hits: &[Hit], rows: &[Row], size: usize) {
+        let watcher = &self.watchers[slot as usize];
+        let (head, prev_kv) = (self.header.head_for(watcher), watcher.prev_kv);
+        let out = &mut self.streams[watcher.stream as usize].send_buffer.open;
+        let mut put = |events: &mut Events, fragment: bool, hits: &[Hit], size: usize| {
+            out.reserve(PREFIX_LEN + head.len() + size);
+            Head { fragment, ..head }.put(out, size);
+            for hit in hits {
+                out.extend_from_slice(events.piece(rows, hit.1, prev_kv));
+            }
+        };
+        if !watcher.fragment || head.len() + size < self.limits.fragment_bytes {
+            return put(&mut self.events, false, hits, size);
+        }
+        let size_of = |hit: &Hit| self.events.piece(rows, hit.1, prev_kv).len();
+        let sizes: Vec<usize> = hits.iter().map(size_of).collect();
+        let mut at = 0;
+        for count in fragments(head.len(), &sizes, self.limits.fragment_bytes) {
+            let (part, size) = (&hits[at..at + count], sizes[at..at + count].iter().sum());
+            at += count;
+            put(&mut self.events, at < hits.len(), part, size);
+        }
+    }
+
+    fn put_block(&mut self, slot: u32, block: &Arc<Block>) {
+        let watcher = &self.watchers[slot as usize];
+        let head = self.header.head_for(watcher);
+        let send_buffer = &mut self.streams[watcher.stream as usize].send_buffer;
+        let counts = match watcher.fragment {
+            true => fragments(head.len(), &block.sizes, self.limits.fragment_bytes),
+            false => vec![block.sizes.len()],
+        };
+        let (mut rest, mut sizes) = (block.bytes(), block.sizes.iter());
+        for count in counts {
+            let events = rest.split_to(sizes.by_ref().take(count).sum());
+            let fragment = !rest.is_empty();
+            Head { fragment, ..head }.put(&mut send_buffer.open, events.len());
+            send_buffer.push_shared(events);
+        }
     }
 
     /// Queues a message without events, with `revision` in its header.
     pub(super) fn put_message(&mut self, stream: u32, revision: i64, head: Head<'_>) {
         self.header.revision = None;
         self.header.encode(&*self.headers, revision);
+        let send_buffer = &mut self.streams[stream as usize].send_buffer;
+        let (before, header) = (send_buffer.own_bytes(), &self.header.bytes);
+        Head { header, ..head }.put(&mut send_buffer.open, 0);
+        self.note_queued(stream, before, revision);
+    }
+
+    /// Counts a message of `revision`, before which the stream had queued `before` bytes of its own.
+    fn note_queued(&mut self, stream: u32, before: usize, revision: i64) {
         let stream = &mut self.streams[stream as usize];
         stream.newest_sent = stream.newest_sent.max(revision);
-        let before = stream.send_buffer.len();
-        Head {
-            header: &self.header.bytes,
-            ..head
-        }
-        .put(&mut stream.send_buffer, 0);
-        self.queued += stream.send_buffer.len() - before;
-        self.metrics.queued_bytes.set(self.queued as u64);
+        let added = stream.send_buffer.own_bytes() - before;
         wake(stream);
+        self.set_queued(self.queued + added);
+    }
+
+    fn set_queued(&mut self, bytes: usize) {
+        self.queued = bytes;
+        self.metrics.queued_bytes.set(bytes as u64);
+        self.memory.resize(bytes - bytes % COUNTED_STEP_BYTES);
     }
 
     /// Whether the stream may queue another message.
     pub(super) fn has_room(&self, stream: u32) -> bool {
-        let queued = self.streams[stream as usize].send_buffer.len();
+        let queued = self.streams[stream as usize].send_buffer.size_bytes();
         queued < self.limits.send_buffer_floor_bytes
-            || queued < self.limits.send_buffer_bytes && self.queued < self.limits.shard_bytes
+            || queued < self.limits.send_buffer_bytes
+                && self.queued < self.limits.shard_bytes
+                && !self.shared.pool().is_short()
     }
 
     /// Takes the queued messages of a stream.
-    pub(super) fn take(&mut self, stream: u32) -> Option<Bytes> {
-        let send_buffer = std::mem::take(&mut self.streams[stream as usize].send_buffer);
-        self.queued -= send_buffer.len();
-        self.metrics.queued_bytes.set(self.queued as u64);
-        (!send_buffer.is_empty()).then(|| send_buffer.into())
+    pub(super) fn take(&mut self, stream: u32) -> Option<Messages> {
+        let messages = std::mem::take(&mut self.streams[stream as usize].send_buffer);
+        self.set_queued(self.queued - messages.own_bytes());
+        (messages.size_bytes() > 0).then_some(messages)
     }
 }
 
@@ -159,6 +242,14 @@ pub(super) struct HeaderBytes {
 }
 
 impl HeaderBytes {
+    fn head_for(&self, watcher: &Watcher) -> Head<'_> {
+        Head {
+            header: &self.bytes,
+            watch_id: watcher.id,
+            ..Head::default()
+        }
+    }
+
     fn encode(&mut self, headers: &dyn Headers, revision: i64) {
         if self.revision != Some(revision) {
             self.bytes.clear();

@@ -3,11 +3,10 @@
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
-
 use super::create::Create;
 use super::history::History;
 use super::hub::Hub;
+use super::queued_messages::Messages;
 
 /// A stream of watchers. Dropping it cancels them and discards the messages not yet taken.
 pub struct Stream<H: History> {
@@ -56,9 +55,9 @@ impl<H: History> Stream<H> {
     }
 
     /// Takes the queued messages, each with gRPC's prefix. If there are none, it reads one round of
-    /// history for the watchers that are behind. If none is behind or the round waits for the disk,
+    /// history for the watchers that are behind. If none is behind or the round waits for the disk or for memory,
     /// the task sleeps until there is more to do.
-    pub fn poll_take(&self, cx: &mut Context<'_>) -> Poll<Bytes> {
+    pub fn poll_take(&self, cx: &mut Context<'_>) -> Poll<Messages> {
         let mut core = self.hub.core.borrow_mut();
         if let Some(messages) = core.take(self.slot) {
             return Poll::Ready(messages);
@@ -80,7 +79,7 @@ impl<H: History> Stream<H> {
     }
 
     /// Waits for the next messages.
-    pub async fn take(&self) -> Bytes {
+    pub async fn take(&self) -> Messages {
         std::future::poll_fn(|cx| self.poll_take(cx)).await
     }
 }

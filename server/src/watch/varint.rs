@@ -1,8 +1,5 @@
 //! Protobuf's variable-length integers, for messages that the hub encodes itself.
 
-/// The longest encoding of a u64.
-pub(super) const MAX_LEN: usize = 10;
-
 pub(super) fn len(value: u64) -> usize {
     (64 - (value | 1).leading_zeros() as usize).div_ceil(7)
 }

@@ -237,7 +237,10 @@ impl Waits {
         };
         let Wait { ticket, cursor, .. } = self.waits[slot as usize];
         let upto = published.min(cursor + ROUND_REVISIONS - 1);
-        let read = move |history: &dyn History| history.events(cursor, upto, ROUND_BYTES);
+        let read = move |history: &dyn History| {
+            let rows = history.events(cursor, upto, ROUND_BYTES, usize::MAX);
+            rows.map(Option::unwrap_or_default)
+        };
         match history.now(read) {
             Some(rows) => self.take_history(slot, upto, rows, published),
             None => {

@@ -2,7 +2,8 @@
 //!
 //! Log entries come in order, each with any number of records. A record is one request and has one outcome; a refused
 //! record changes nothing. The changes of an entry become visible to readers together, and durable together. The result
-//! must not depend on a clock, random numbers, the order of a hash map or the free space of this member.
+//! must not depend on a clock, random numbers, the order of a hash map or the free space of this member. Only an
+//! answer may differ between members: one that exceeds the member's memory is dropped after its record has run.
 
 use std::sync::Arc;
 
@@ -22,9 +23,12 @@ use crate::reader::{Reader, Shared};
 use crate::request::{Command, Follow, Request};
 use crate::table::SOURCE_ALARM;
 use crate::{
-    AuthChange, Format, LeaseChange, Limits, Refusal, Requests, RoleState, alarm, auth, compaction,
-    delete_range, lease, put, quota, role, txn,
+    Allowance, AuthChange, Format, LeaseChange, Limits, Refusal, Requests, RoleState, alarm, auth,
+    compaction, delete_range, lease, put, quota, role, txn,
 };
+
+/// What each answer may take, even if earlier records of its entry have used up the memory.
+const SMALL_ANSWER_BYTES: usize = 16 << 10;
 
 /// The replicated state, for its only writer.
 pub struct State {
@@ -33,6 +37,8 @@ pub struct State {
     /// The role with the current entry. Readers get it when the entry is sealed.
     role_state: RoleState,
     source_alarms: Alarms,
+    /// The memory for the answers of one entry.
+    answer_bytes: usize,
 }
 
 /// Whose log a record comes from, which decides whose alarms apply to it.
@@ -113,6 +119,7 @@ impl State {
             role_state: shared.role_state(),
             source_alarms: Alarms::load(&store, SOURCE_ALARM)?,
             shared: shared.clone(),
+            answer_bytes: limits.answer_bytes.unwrap_or(usize::MAX),
         };
         Ok((state, Reader::new(store, shared, limits)))
     }
@@ -161,8 +168,18 @@ impl State {
             members.use_format(&mut self.writer, requests.format);
         }
         let mut outcomes = Vec::with_capacity(requests.commands.len());
+        let mut left_bytes = self.answer_bytes;
         for command in requests.commands {
-            outcomes.push(self.outcome(command, Log::Own, position, &mut changes)?);
+            let mut allowance = Allowance::new(left_bytes.max(SMALL_ANSWER_BYTES));
+            let outcome =
+                self.outcome(command, Log::Own, position, &mut changes, &mut allowance)?;
+            if allowance.is_exceeded() {
+                let revision = self.writer.revision();
+                outcomes.push(outcome.and(Err(Refusal::AnswerDropped { revision })));
+            } else {
+                left_bytes = left_bytes.saturating_sub(allowance.needed_bytes());
+                outcomes.push(outcome);
+            }
         }
         if changes.demotes && self.role_state.role == Role::Primary {
             self.role_state.role = Role::Demoted;
@@ -204,8 +221,9 @@ impl State {
         log: Log,
         position: u64,
         changes: &mut Changes,
+        allowance: &mut Allowance,
     ) -> Result<Outcome, Fatal> {
-        match self.reply(command, log, position, changes) {
+        match self.reply(command, log, position, changes, allowance) {
             Ok(reply) => Ok(Ok(reply)),
             Err(ApplyError::Refused(refusal)) => Ok(Err(refusal)),
             Err(ApplyError::Fatal(fatal)) => Err(fatal),
@@ -219,12 +237,14 @@ impl State {
         log: Log,
         position: u64,
         changes: &mut Changes,
+        allowance: &mut Allowance,
     ) -> Result<Reply, ApplyError> {
         let Self {
             writer,
             shared,
             role_state,
             source_alarms,
+            ..
         } = self;
         if role_state.role != Role::Primary && log == Log::Own && command.request.changes_data() {
             return Err(Refusal::NotPrimary(role_state.role).into());
@@ -239,7 +259,7 @@ impl State {
             Request::Put(request) => {
                 admit(Effect::Grows)?;
                 shared.authorize(caller, |authorizer| authorizer.put(&request))?;
-                Reply::Put(put::put(&mut writer.begin(), lessor, &request)?)
+                Reply::Put(put::put(&mut writer.begin(), lessor, &request, allowance)?)
             }
             Request::Txn(request) => {
                 let effect = if quota::txn_cost(&request) > 0 {
@@ -249,7 +269,7 @@ impl State {
                 };
                 admit(effect)?;
                 shared.authorize(caller, |authorizer| authorizer.txn(&request))?;
-                Reply::Txn(txn::txn(&mut writer.begin(), lessor, &request)?)
+                Reply::Txn(txn::txn(&mut writer.begin(), lessor, &request, allowance)?)
             }
             Request::DeleteRange(request) => {
                 admit(Effect::Changes)?;
@@ -258,6 +278,7 @@ impl State {
                     &mut writer.begin(),
                     lessor,
                     &request,
+                    allowance,
                 )?)
             }
             Request::Compaction(request) => {
@@ -376,7 +397,9 @@ impl State {
             self.shared.publish_role(self.role_state);
         }
         for command in follow.commands {
-            let _as_at_the_source = self.outcome(command, Log::Source, position, changes)?;
+            let unanswered = &mut Allowance::new(0);
+            let _as_at_the_source =
+                self.outcome(command, Log::Source, position, changes, unanswered)?;
         }
         self.role_state = RoleState {
             role: if follow.loading {

@@ -2,14 +2,11 @@
 
 use std::cmp::Ordering;
 
-use keystead_mvcc::{Meta, Query, Read, ReadError};
+use keystead_mvcc::{Meta, Read, ReadError};
 use keystead_proto::etcdserverpb::Compare;
 use keystead_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 
 use crate::range::{key_value, latest};
-
-/// Values are compared in pages of this many rows, so that a large range is never in memory as a whole.
-const PAGE_ROWS: usize = 1024;
 
 /// Whether every key of the compare's range satisfies it.
 ///
@@ -47,30 +44,15 @@ fn values_hold(read: &impl Read, compare: &Compare) -> Result<bool, ReadError> {
             Ok(satisfies(compare, key_value(&row)?.value.cmp(operand)))
         });
     }
-    let (mut from, mut any) = (compare.key.to_vec(), false);
-    loop {
-        let query = Query {
-            key: &from,
-            end: &compare.range_end,
-            limit: PAGE_ROWS,
-            ..Default::default()
-        };
-        let page = read.read(&query)?;
-        for row in &page.rows {
-            if !satisfies(compare, key_value(row)?.value.cmp(operand)) {
-                return Ok(false);
-            }
-        }
-        any |= !page.rows.is_empty();
-        match page.rows.last() {
-            Some(last) if page.more => {
-                from.clear();
-                from.extend_from_slice(key_value(last)?.key);
-                from.push(0);
-            }
-            _ => return Ok(any),
-        }
-    }
+    let scan = read.scan(&compare.key, &compare.range_end, read.current());
+    let mut holds = false;
+    scan.revisions(0, |some| {
+        scan.rows(some, |row| {
+            holds = satisfies(compare, key_value(&row)?.value.cmp(operand));
+            Ok(holds)
+        })
+    })?;
+    Ok(holds)
 }
 
 fn number_holds(compare: &Compare, meta: Option<&Meta>) -> bool {

@@ -16,6 +16,7 @@ macro_rules! failpoint {
 }
 
 mod alarm;
+mod allowance;
 mod apply;
 mod auth;
 pub mod check;
@@ -38,6 +39,7 @@ pub mod quota;
 pub mod range;
 mod reader;
 mod refusal;
+pub mod rehearsal;
 mod request;
 mod role;
 mod snapshot_tables;
@@ -46,6 +48,7 @@ mod table;
 pub mod txn;
 
 pub use alarm::AlarmChange;
+pub use allowance::Allowance;
 pub use apply::{Applied, Outcome, Reply, State};
 pub use auth::{Auth, AuthChange, Caller};
 pub use error::{Fatal, OpenError};

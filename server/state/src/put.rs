@@ -4,6 +4,7 @@ use keystead_mvcc::{Read, Txn};
 use keystead_proto::etcdserverpb::{PutRequest, PutResponse};
 
 use crate::Refusal;
+use crate::allowance::{Allowance, ROW_BYTES};
 use crate::error::ApplyError;
 use crate::header::header;
 use crate::lease::Lessor;
@@ -14,10 +15,11 @@ pub(crate) fn put(
     txn: &mut Txn<'_>,
     lessor: &Lessor,
     request: &PutRequest,
+    allowance: &mut Allowance,
 ) -> Result<PutResponse, ApplyError> {
     verify_lease(lessor, request)?;
     verify_key(txn, request)?;
-    write(txn, lessor, request)
+    write(txn, lessor, request, allowance)
 }
 
 /// Checks a put before its transaction writes anything. The order of the checks is etcd's; outside of a transaction
@@ -40,6 +42,7 @@ pub(crate) fn write(
     txn: &mut Txn<'_>,
     lessor: &Lessor,
     request: &PutRequest,
+    allowance: &mut Allowance,
 ) -> Result<PutResponse, ApplyError> {
     let before = if request.ignore_value || request.prev_kv {
         latest(txn, &request.key)?
@@ -58,7 +61,7 @@ pub(crate) fn write(
     let replaced = txn.put(&request.key, value, lease);
     lessor.move_key(&request.key, replaced.map_or(0, |meta| meta.lease), lease);
     let prev_kv = before
-        .filter(|_| request.prev_kv)
+        .filter(|row| request.prev_kv && allowance.spend(row.payload.len() + ROW_BYTES))
         .map(decode_row)
         .transpose()?;
     Ok(PutResponse {

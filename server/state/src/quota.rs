@@ -15,11 +15,13 @@ const KEY_OVERHEAD_BYTES: u64 = 256;
 /// The cost of granting a lease.
 pub const LEASE_COST: u64 = 64;
 
-/// The storage limits of a member.
+/// The limits of a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     /// etcd's `quota-backend-bytes`: 0 for [`DEFAULT_BYTES`], below 0 for no limit.
     pub quota_bytes: i64,
+    /// The memory for the answers of one log entry; `None` for no limit. It may differ between members.
+    pub answer_bytes: Option<usize>,
 }
 
 impl Limits {

@@ -18,7 +18,7 @@ use crate::delete_range::delete_range;
 use crate::error::ApplyError;
 use crate::header::header;
 use crate::lease::Lessor;
-use crate::{Refusal, put, range};
+use crate::{Allowance, Refusal, put, range};
 
 /// Whether a transaction only reads, so that it need not go through the log. A transaction with a nested one never
 /// counts as read-only.
@@ -37,8 +37,13 @@ pub fn is_serializable(request: &TxnRequest) -> bool {
 ///
 /// # Errors
 /// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when a requested revision cannot be read;
-/// [`Refusal::DamagedRow`] and [`Refusal::Storage`] when this member cannot read its rows.
-pub fn read(read: &impl Read, request: &TxnRequest) -> Result<TxnResponse, Refusal> {
+/// [`Refusal::DamagedRow`] and [`Refusal::Storage`] when this member cannot read its rows;
+/// [`Refusal::AnswerTooLarge`].
+pub fn read(
+    read: &impl Read,
+    request: &TxnRequest,
+    allowance: &mut Allowance,
+) -> Result<TxnResponse, Refusal> {
     let succeeded = all_hold(read, request)?;
     let ops = branch(request, succeeded);
     for op in ops {
@@ -47,10 +52,11 @@ pub fn read(read: &impl Read, request: &TxnRequest) -> Result<TxnResponse, Refus
         }
     }
     let answer = |op: &RequestOp| match &op.request {
-        Some(Request::RequestRange(request)) => execute_range(read, request),
+        Some(Request::RequestRange(request)) => execute_range(read, request, allowance),
         _ => Ok(ResponseOp { response: None }),
     };
     let responses = ops.iter().map(answer).collect::<Result<_, _>>()?;
+    allowance.check()?;
     Ok(TxnResponse {
         header: Some(header(read.current())),
         succeeded,
@@ -63,11 +69,12 @@ pub(crate) fn txn(
     txn: &mut Txn<'_>,
     lessor: &Lessor,
     request: &TxnRequest,
+    allowance: &mut Allowance,
 ) -> Result<TxnResponse, ApplyError> {
     let mut path = Vec::with_capacity(1);
     choose(txn, request, &mut path)?;
     verify(txn, lessor, request, &mut Path(path.iter()))?;
-    let mut response = execute(txn, lessor, request, &mut Path(path.iter()))?;
+    let mut response = execute(txn, lessor, request, &mut Path(path.iter()), allowance)?;
     response.header = Some(header(txn.current()));
     Ok(response)
 }
@@ -117,22 +124,25 @@ fn execute(
     lessor: &Lessor,
     request: &TxnRequest,
     path: &mut Path<'_>,
+    allowance: &mut Allowance,
 ) -> Result<TxnResponse, ApplyError> {
     let succeeded = path.step();
     let ops = branch(request, succeeded);
     let mut responses = Vec::with_capacity(ops.len());
     for op in ops {
         let response = match &op.request {
-            Some(Request::RequestRange(request)) => execute_range(txn, request)?.response,
-            Some(Request::RequestPut(request)) => {
-                Some(Response::ResponsePut(put::write(txn, lessor, request)?))
+            Some(Request::RequestRange(request)) => {
+                execute_range(txn, request, allowance)?.response
             }
+            Some(Request::RequestPut(request)) => Some(Response::ResponsePut(put::write(
+                txn, lessor, request, allowance,
+            )?)),
             Some(Request::RequestDeleteRange(request)) => Some(Response::ResponseDeleteRange(
-                delete_range(txn, lessor, request)?,
+                delete_range(txn, lessor, request, allowance)?,
             )),
-            Some(Request::RequestTxn(nested)) => {
-                Some(Response::ResponseTxn(execute(txn, lessor, nested, path)?))
-            }
+            Some(Request::RequestTxn(nested)) => Some(Response::ResponseTxn(execute(
+                txn, lessor, nested, path, allowance,
+            )?)),
             None => None,
         };
         responses.push(ResponseOp { response });
@@ -145,8 +155,12 @@ fn execute(
     })
 }
 
-fn execute_range(read: &impl Read, request: &RangeRequest) -> Result<ResponseOp, ReadError> {
-    let response = range::select(read, request)?.decode()?;
+fn execute_range(
+    read: &impl Read,
+    request: &RangeRequest,
+    allowance: &mut Allowance,
+) -> Result<ResponseOp, ReadError> {
+    let response = range::select(read, request, allowance)?.decode()?;
     Ok(ResponseOp {
         response: Some(Response::ResponseRange(response)),
     })
@@ -163,7 +177,7 @@ fn verify_revision(read: &impl Read, request: &RangeRequest) -> Result<(), Refus
     }
 }
 
-fn all_hold(read: &impl Read, request: &TxnRequest) -> Result<bool, ReadError> {
+pub(crate) fn all_hold(read: &impl Read, request: &TxnRequest) -> Result<bool, ReadError> {
     for compare in &request.compare {
         if !holds(read, compare)? {
             return Ok(false);
@@ -172,7 +186,7 @@ fn all_hold(read: &impl Read, request: &TxnRequest) -> Result<bool, ReadError> {
     Ok(true)
 }
 
-fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
+pub(crate) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     if succeeded {
         &request.success
     } else {

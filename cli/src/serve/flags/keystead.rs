@@ -1,6 +1,6 @@
 //! The flags that etcd does not have.
 
-use keystead_server::Config;
+use keystead_server::{Config, budget};
 
 use super::gates::Gates;
 use crate::serve::flag::{Flag, field, flag};
@@ -33,6 +33,11 @@ pub const FLAGS: &[Flag] = &[
         "shards",
         |config| &mut config.shards,
         "Number of network threads. 0 means one per CPU core",
+    ),
+    field(
+        "memory-budget-bytes",
+        |config| &mut config.memory_budget_bytes,
+        "Memory for requests, answers and events in flight. 0 means up to half of the container's or machine's memory",
     ),
     field(
         "wal-segment-bytes",
@@ -104,6 +109,12 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
         return Err(sentence.to_owned().into());
     }
     check_version(&config.reported_version)?;
+    let (budget_bytes, min_bytes) = (config.memory_budget_bytes, budget::MIN_BYTES);
+    if (1..min_bytes).contains(&budget_bytes) {
+        return Err(Refusal::Invalid(format!(
+            "--memory-budget-bytes[{budget_bytes}] should be at least {min_bytes}, or 0 to follow the available memory"
+        )));
+    }
     let limit_bytes = config.consensus.unflushed_limit_bytes;
     let flush_bytes = config.consensus.flush_bytes;
     if limit_bytes < flush_bytes {

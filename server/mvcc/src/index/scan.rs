@@ -52,6 +52,27 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         });
     }
 
+    /// Like [`scan`](Self::scan), with the metadata of each version that is still the newest of its key.
+    pub fn scan_metas(
+        &self,
+        range: KeyRange<'_>,
+        at: i64,
+        cursor: &mut Cursor,
+        max: usize,
+        mut each: impl FnMut(&[u8], Revision, Option<Meta>),
+    ) {
+        let mut key = Vec::new();
+        self.walk(range, at >= self.newest, cursor, max, |leaf, i| {
+            let entry = leaf.entry(i);
+            if let Some(revision) = entry.live_at(at) {
+                leaf.keys.read(i, &mut key);
+                let meta = entry.meta().filter(|meta| meta.mod_revision == revision);
+                each(&key, revision, meta);
+            }
+            true
+        });
+    }
+
     /// Like [`scan`](Self::scan), but for the newest versions, with their metadata.
     pub fn scan_newest(
         &self,

@@ -1,5 +1,5 @@
 //! Reads JSON documents from an HTTP body: a single one, or several in a row for a stream. The
-//! buffer has a size limit.
+//! buffer has a size limit, and a large one waits for the memory budget.
 
 use std::fmt::Display;
 use std::future::poll_fn;
@@ -13,6 +13,7 @@ use prost_reflect::MessageDescriptor;
 use tokio::time::timeout;
 
 use super::translate;
+use crate::budget::{Budget, Pool, Share, Stall};
 use crate::error::{Code, GrpcStatus};
 use crate::net::RequestBody;
 
@@ -24,6 +25,9 @@ const GROWTH_SHARE: usize = 8;
 /// How long a client may take to send the body of a unary call.
 const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// How often a request is in memory: as a document and as a message.
+const COPIES: usize = 2;
+
 /// Reads the documents of one body.
 pub(super) struct Documents {
     body: RequestBody,
@@ -32,18 +36,40 @@ pub(super) struct Documents {
     /// The size of `unread` when it was last found to be incomplete.
     incomplete_bytes: usize,
     ended: bool,
+    /// The size of the body, if the client has stated it.
+    length: Option<usize>,
+    pool: Pool,
+    small_bytes: usize,
+    /// The memory for a large document.
+    memory: Option<Share>,
+    stall: Stall,
 }
 
 impl Documents {
     /// Reads documents of at most `limit_bytes`.
-    pub(super) fn new(body: RequestBody, limit_bytes: usize) -> Self {
+    pub(super) fn new(
+        body: RequestBody,
+        length: Option<usize>,
+        limit_bytes: usize,
+        budget: &Budget,
+    ) -> Self {
         Self {
             body,
             limit_bytes,
             unread: BytesMut::new(),
             incomplete_bytes: 0,
             ended: false,
+            length,
+            pool: budget.requests.clone(),
+            small_bytes: budget.small_request_bytes(),
+            memory: None,
+            stall: Stall::default(),
         }
+    }
+
+    /// The memory for the document that was read last, if it is large.
+    pub(super) fn into_memory(self) -> Option<Share> {
+        self.memory
     }
 
     /// Returns the request of a call that takes one: the whole body, or the first document of a
@@ -51,7 +77,7 @@ impl Documents {
     ///
     /// # Errors
     /// The body is too large, takes too long or is incomplete.
-    pub(super) async fn only(mut self) -> Result<Bytes, GrpcStatus> {
+    pub(super) async fn only(&mut self) -> Result<Bytes, GrpcStatus> {
         let read = async {
             if matches!(self.body, RequestBody::WebSocket(_)) {
                 let first = self.next_document().await?;
@@ -59,12 +85,13 @@ impl Documents {
             }
             while !self.ended {
                 if let Err(refusal) = self.read_piece().await {
+                    (self.unread, self.memory) = (BytesMut::new(), None);
                     // Many clients read the answer only after they have sent the whole body.
                     self.discard().await;
                     return Err(refusal);
                 }
             }
-            Ok(self.unread.freeze())
+            Ok(std::mem::take(&mut self.unread).freeze())
         };
         timeout(DOCUMENT_TIMEOUT, read)
             .await
@@ -83,6 +110,11 @@ impl Documents {
             return Ok(None);
         };
         let message = translate::from_json(kind.clone(), document).await;
+        // A stream may wait for its client from here on.
+        if self.memory.take().is_some() {
+            self.unread = BytesMut::from(&self.unread[..]);
+            self.stall.end();
+        }
         message.map(Some).map_err(|status| match status.code {
             Code::InvalidArgument => undecodable(status.message),
             _ => status,
@@ -127,7 +159,18 @@ impl Documents {
     }
 
     async fn read_piece(&mut self) -> Result<(), GrpcStatus> {
-        let frame = poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx)).await;
+        if self.unread.len() >= self.small_bytes && self.memory.is_none() {
+            let bytes = self.length.unwrap_or(usize::MAX).min(self.limit_bytes);
+            self.memory = Some(self.pool.take(COPIES * bytes).await);
+        }
+        let (unread_bytes, is_large) = (self.unread.len(), self.memory.is_some());
+        let frame = tokio::select! {
+            biased;
+            frame = poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx)) => frame,
+            () = poll_fn(|cx| self.stall.poll(cx, unread_bytes, &[&self.pool])), if is_large => {
+                return Err(GrpcStatus::STALLED_REQUEST);
+            }
+        };
         match frame {
             Some(Ok(frame)) => {
                 // Ignore trailers.

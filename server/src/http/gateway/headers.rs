@@ -4,7 +4,7 @@
 use std::str;
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 
 use crate::error::{Code, GrpcStatus};
@@ -55,6 +55,11 @@ pub(super) fn for_grpc(method: &str, given: &HeaderMap) -> Result<Request<()>, G
         }
     }
     Ok(head)
+}
+
+/// Returns the size of the request's body, if the client has stated it.
+pub(super) fn content_length(given: &HeaderMap) -> Option<usize> {
+    given.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
 /// Returns the client's time limit.

@@ -65,16 +65,18 @@ async fn post(request: HttpRequest, find_rpc: FindRpc, limit_bytes: usize) -> An
 async fn call(rpc: &Rpc, request: HttpRequest, limit_bytes: usize) -> Result<Answer, GrpcStatus> {
     let method = describe(rpc.path).expect("a test compares the paths with the .proto files");
     let head = headers::for_grpc(rpc.path, &request.head.headers)?;
-    let documents = Documents::new(request.body, limit_bytes);
+    let (budget, is_stream) = (request.services.budget(), method.is_server_streaming());
+    let length = headers::content_length(&request.head.headers);
+    let mut documents = Documents::new(request.body, length, limit_bytes, budget);
     let exchange = if method.is_client_streaming() {
-        let (requests, answers) = request.services.call(head).await?;
+        let (requests, answers) = request.services.call(head, is_stream).await?;
         Exchange::of_many(documents, method.input(), requests, answers)
     } else {
         let message = translate::from_json(method.input(), documents.only().await?).await?;
-        let (requests, answers) = request.services.call(head).await?;
-        Exchange::of_one(message, requests, answers)
+        let (requests, answers) = request.services.call(head, is_stream).await?;
+        Exchange::of_one(message, documents.into_memory(), requests, answers)
     };
-    if method.is_server_streaming() {
+    if is_stream {
         let exchange = exchange.within(headers::time_limit(&request.head.headers));
         return Ok(stream::answer(exchange, method.output()).await);
     }

@@ -15,8 +15,9 @@ use tokio::time::{Sleep, sleep};
 
 use super::body::Documents;
 use super::{Answer, success, translate};
+use crate::budget::Share;
 use crate::error::{Code, GrpcStatus};
-use crate::net::{Answers, Requests, ResponseBody};
+use crate::net::{Answers, Received, Requests, ResponseBody};
 
 /// The future that sends the requests of a call.
 type Sending = Pin<Box<dyn Future<Output = Result<(), GrpcStatus>>>>;
@@ -39,14 +40,20 @@ impl Exchange {
         }
     }
 
-    /// Sends one request.
-    pub(super) fn of_one(message: Bytes, mut requests: Requests, answers: Answers) -> Self {
+    /// Sends one request, and gives back its `memory` when the service has taken it.
+    pub(super) fn of_one(
+        message: Bytes,
+        memory: Option<Share>,
+        mut requests: Requests,
+        answers: Answers,
+    ) -> Self {
         let sending = async move {
             // This fails if the service has already ended the call. The status in its answer tells
             // why.
             if requests.send(message).await.is_ok() {
                 requests.finish();
             }
+            drop(memory);
             Ok(())
         };
         Self {
@@ -83,7 +90,7 @@ impl Exchange {
     ///
     /// # Errors
     /// The status of a failed call, or the error in a request.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, GrpcStatus> {
+    pub(super) async fn next(&mut self) -> Result<Option<Received>, GrpcStatus> {
         poll_fn(|cx| {
             if let Some(sending) = &mut self.sending
                 && let Poll::Ready(sent) = sending.as_mut().poll(cx)
@@ -106,7 +113,7 @@ impl Exchange {
     ///
     /// # Errors
     /// The status of a failed call.
-    pub(super) async fn only(mut self) -> Result<Bytes, GrpcStatus> {
+    pub(super) async fn only(mut self) -> Result<Received, GrpcStatus> {
         let answer = self.next().await?;
         // Read on until the call's status, which follows the message.
         while self.next().await?.is_some() {}
@@ -119,7 +126,7 @@ struct Lines {
     exchange: Exchange,
     kind: MessageDescriptor,
     /// The first message, which arrived before the HTTP answer started.
-    first: Option<Bytes>,
+    first: Option<Received>,
 }
 
 /// Answers with one line for each message. It waits for the first message before it sends the HTTP

@@ -2,17 +2,26 @@
 //! converted on the shard's thread, and large ones on another, so that they do not delay other
 //! calls.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use keystead_json::read::{self, Unreadable};
 use keystead_json::write;
 use keystead_state::{Refusal, nesting};
 use prost_reflect::MessageDescriptor;
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::error::{Code, GrpcStatus};
+use crate::net::Received;
 
 /// The largest message that is converted on the shard's thread. This takes about a millisecond.
 const INLINE_BYTES: usize = 64 << 10;
+
+thread_local! {
+    /// A shard converts one large message at a time, because the decoded form can take twenty times its size.
+    static TURN: Arc<Semaphore> = Arc::new(Semaphore::new(1));
+}
 
 // JSON must carry every transaction that gRPC carries, and no deeper one.
 const _: () = assert!(read::MAX_NESTED_TXNS == nesting::MAX_NESTED_TXNS);
@@ -36,7 +45,7 @@ pub(super) async fn from_json(kind: MessageDescriptor, body: Bytes) -> Result<By
 /// The message cannot be decoded.
 pub(super) async fn to_json(
     kind: MessageDescriptor,
-    message: Bytes,
+    Received { message, memory }: Received,
     before: &'static str,
     after: &'static str,
 ) -> Result<Bytes, GrpcStatus> {
@@ -46,7 +55,13 @@ pub(super) async fn to_json(
         text.extend_from_slice(before.as_bytes());
         write::message(kind, message, &mut text)?;
         text.extend_from_slice(after.as_bytes());
-        Ok(text.into())
+        Ok(match memory {
+            Some(memory) => {
+                text.shrink_to_fit();
+                memory.attach(text.into())
+            }
+            None => text.into(),
+        })
     });
     text.await?.map_err(|error| GrpcStatus::undecodable(&error))
 }
@@ -58,6 +73,8 @@ async fn run<T: Send + 'static>(
     if length <= INLINE_BYTES {
         return Ok(work());
     }
+    let turn = TURN.with(Arc::clone).acquire_owned().await;
+    let work = move || (work(), turn).0;
     // The runtime drops blocking tasks only when the member stops.
     Ok(spawn_blocking(work).await.map_err(|_| Refusal::Stopped)?)
 }

@@ -4,13 +4,14 @@
 
 use h2::Reason;
 
-use super::head::{DATA, HEAD_BYTES, HEADERS, Head, PING, PREFACE_BYTES, RST_STREAM};
+use super::head::{CONTINUATION, DATA, HEAD_BYTES, HEADERS, Head, PING, PREFACE_BYTES, RST_STREAM};
 
 /// The length of the error code, which is all that follows the head of a RST_STREAM frame.
 const CODE_BYTES: usize = 4;
 /// The codes with which streams end in normal operation.
 const NOT_REFUSALS: [Reason; 3] = [Reason::NO_ERROR, Reason::CANCEL, Reason::STREAM_CLOSED];
 const ACK: u8 = 1;
+const END_HEADERS: u8 = 4;
 
 /// Counts some of the frames in one direction of a connection.
 pub(super) struct FrameCounter {
@@ -20,6 +21,8 @@ pub(super) struct FrameCounter {
     to_skip: usize,
     /// The part of the next frame's head that has arrived, and of the code in a RST_STREAM frame.
     head: Vec<u8>,
+    /// The last frame was of headers that continue in the next one.
+    is_in_headers: bool,
     count: u64,
     refusal: Option<Reason>,
 }
@@ -42,6 +45,7 @@ impl FrameCounter {
             is_counted,
             to_skip,
             head: Vec::new(),
+            is_in_headers: false,
             count: 0,
             refusal: None,
         }
@@ -55,6 +59,11 @@ impl FrameCounter {
     /// Returns the code of the latest refusal of a stream, if there was one since the last call.
     pub(super) fn take_refusal(&mut self) -> Option<Reason> {
         self.refusal.take()
+    }
+
+    /// Whether a frame of any stream may follow the bytes so far.
+    pub(super) fn is_between_frames(&self) -> bool {
+        self.to_skip == 0 && self.head.is_empty() && !self.is_in_headers
     }
 
     /// Reads the next bytes of this direction.
@@ -93,6 +102,8 @@ impl FrameCounter {
             }
         } else {
             self.to_skip = head.length;
+            self.is_in_headers =
+                matches!(head.kind, HEADERS | CONTINUATION) && head.flags & END_HEADERS == 0;
             self.count += u64::from((self.is_counted)(head.kind, head.flags));
         }
         self.head.clear();

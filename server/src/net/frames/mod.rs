@@ -5,7 +5,9 @@ mod authority;
 mod counter;
 mod head;
 mod ping_limit;
+mod stream_windows;
 mod write_buffer;
 
 pub(super) use ping_limit::{PingLimit, TOO_MANY_PINGS};
+pub(super) use stream_windows::StreamWindows;
 pub(super) use write_buffer::{BufferedSocket, WriteBuffer, write_buffered};

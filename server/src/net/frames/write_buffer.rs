@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::authority::AuthorityFilter;
 use super::counter::FrameCounter;
+use super::stream_windows::StreamWindows;
 use crate::net::socket::ClientSocket;
 
 /// The most bytes that are held back, enough for the largest usual frames. If a round writes more,
@@ -42,10 +43,16 @@ struct Socket {
     answers: FrameCounter,
     /// The reason to send when the connection is closed.
     reason: Option<&'static [u8]>,
+    /// None if all streams have the full window from their start.
+    windows: Option<Rc<StreamWindows>>,
+    has_written: bool,
 }
 
 /// Wraps a socket. Nothing is held back at first.
-pub(in crate::net) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, WriteBuffer) {
+pub(in crate::net) fn write_buffered(
+    stream: ClientSocket,
+    windows: Option<Rc<StreamWindows>>,
+) -> (BufferedSocket, WriteBuffer) {
     let socket = Rc::new(RefCell::new(Socket {
         stream,
         filter: Some(AuthorityFilter::new()),
@@ -55,6 +62,8 @@ pub(in crate::net) fn write_buffered(stream: ClientSocket) -> (BufferedSocket, W
         pings: FrameCounter::pings(),
         answers: FrameCounter::answers(),
         reason: None,
+        windows,
+        has_written: false,
     }));
     (BufferedSocket(socket.clone()), WriteBuffer(socket))
 }
@@ -90,11 +99,24 @@ impl WriteBuffer {
     pub(in crate::net) fn poll_release(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut socket = self.0.borrow_mut();
         socket.holding = false;
+        if let Some(windows) = &socket.windows {
+            windows.register(cx);
+        }
+        socket.open_windows();
         socket.poll_drain(cx)
     }
 }
 
 impl Socket {
+    /// Writes the frames that open windows, unless h2 is in the middle of a frame. Then its next write comes here again.
+    fn open_windows(&mut self) {
+        if let Some(windows) = &self.windows
+            && self.answers.is_between_frames()
+        {
+            windows.write_updates(&mut self.held);
+        }
+    }
+
     /// Adds the reason to the GOAWAY frame that h2 has written last. h2 cannot send a reason
     /// itself.
     fn explain(&mut self) {
@@ -158,7 +180,8 @@ impl AsyncWrite for BufferedSocket {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let mut socket = self.0.borrow_mut();
+        let socket = &mut *self.0.borrow_mut();
+        socket.open_windows();
         if socket.held.len() + bytes.len() > HELD_BYTES {
             ready!(socket.poll_make_room(cx))?;
         }
@@ -170,6 +193,11 @@ impl AsyncWrite for BufferedSocket {
         }
         socket.held.extend_from_slice(taken);
         socket.answers.read(taken);
+        if !std::mem::replace(&mut socket.has_written, true)
+            && let Some(windows) = &socket.windows
+        {
+            windows.announce(&mut socket.held);
+        }
         Poll::Ready(Ok(taken.len()))
     }
 
@@ -200,7 +228,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let (socket, write_buffer) = write_buffered(Box::new(accepted.expect("a connection").0));
+        let (socket, write_buffer) =
+            write_buffered(Box::new(accepted.expect("a connection").0), None);
         (socket, write_buffer, client.expect("a connection"))
     }
 

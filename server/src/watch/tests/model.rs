@@ -12,7 +12,10 @@ use keystead_mvcc::{KeyValueRef, ReadError, Revision, Row};
 use keystead_proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use prost::Message;
 
-use crate::watch::{Create, Headers, History, Hub, LaterRead, Limits, Publisher, Stream};
+use crate::budget::Pool;
+use crate::watch::{
+    Create, Headers, History, Hub, LaterRead, Limits, Messages, Publisher, SharedEvents, Stream,
+};
 
 /// A change of one key: its new value, or None for a deletion.
 pub(super) type Change = (u8, Option<Bytes>);
@@ -148,7 +151,13 @@ impl History for Model {
         self.0.borrow().compacted
     }
 
-    fn events(&self, from: i64, upto: i64, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
+    fn events(
+        &self,
+        from: i64,
+        upto: i64,
+        max_bytes: usize,
+        memory_bytes: usize,
+    ) -> Result<Option<Vec<Row>>, ReadError> {
         let mut inner = self.0.borrow_mut();
         inner.reads += 1;
         if from < inner.compacted {
@@ -168,9 +177,13 @@ impl History for Model {
                 break;
             }
             bytes += row.payload.len();
+            if bytes > memory_bytes {
+                rows.retain(|kept| kept.revision.main < row.revision.main);
+                return Ok((!rows.is_empty()).then_some(rows));
+            }
             rows.push(row.clone());
         }
-        Ok(rows)
+        Ok(Some(rows))
     }
 
     fn row(&self, revision: Revision) -> Result<Option<Row>, ReadError> {
@@ -222,12 +235,17 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) fn new(limits: Limits) -> Self {
+        Self::within(limits, &Pool::new(1 << 30))
+    }
+
+    pub(super) fn within(limits: Limits, pool: &Pool) -> Self {
         let model = Model::new();
         let (publisher, queues) = Publisher::new(1);
         let hub = Hub::new(
             model.clone(),
             Box::new(PlainHeaders),
             queues[0].clone(),
+            SharedEvents::new(pool.clone()),
             limits,
         );
         Fixture {
@@ -289,6 +307,16 @@ pub(super) fn drain(stream: &Stream<Model>) -> Vec<WatchResponse> {
     }
 }
 
+/// Takes the next messages as the connection does, which keeps their memory in use.
+pub(super) fn take(stream: &Stream<Model>) -> Messages {
+    let mut cx = Context::from_waker(Waker::noop());
+    let taken = (0..100).find_map(|_| match stream.poll_take(&mut cx) {
+        Poll::Ready(messages) => Some(messages),
+        Poll::Pending => None,
+    });
+    taken.expect("the stream has messages")
+}
+
 /// Polls once. Also returns whether another poll is due.
 fn step(stream: &Stream<Model>) -> (Vec<WatchResponse>, bool) {
     let woken = Arc::new(Woken::default());
@@ -314,7 +342,12 @@ impl Wake for Woken {
     }
 }
 
-fn decode(mut messages: Bytes) -> Vec<WatchResponse> {
+pub(super) fn decode(messages: Messages) -> Vec<WatchResponse> {
+    let uncounted = Pool::new(0);
+    let pieces = messages
+        .into_pieces(&uncounted)
+        .flat_map(<[Bytes; 2]>::from);
+    let mut messages = Bytes::from(pieces.collect::<Vec<_>>().concat());
     let mut decoded = Vec::new();
     while messages.has_remaining() {
         assert_eq!(messages.get_u8(), 0, "not compressed");

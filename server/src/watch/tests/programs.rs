@@ -236,6 +236,8 @@ fn tiny() -> Limits {
         shard_bytes: 1000,
         message_bytes: 200,
         fragment_bytes: 150,
+        shared_bytes: 120,
+        ..Limits::new(0)
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keystead_mvcc::{Flusher, Options, Store};
 use keystead_proto::etcdserverpb::{Member, RangeRequest, TxnRequest};
 use keystead_proto::internal::Record;
-use keystead_state::{Applied, Limits, Outcome, Reader, Requests, State, range, txn};
+use keystead_state::{Allowance, Applied, Limits, Outcome, Reader, Requests, State, range, txn};
 use tempfile::TempDir;
 
 use crate::records::show;
@@ -28,7 +28,20 @@ impl Machine {
     pub fn with_quota(quota_bytes: i64) -> Self {
         Self::open(
             tempfile::tempdir().expect("a temporary directory"),
-            Limits { quota_bytes },
+            Limits {
+                quota_bytes,
+                ..Limits::default()
+            },
+        )
+    }
+
+    pub fn with_answer_bytes(bytes: usize) -> Self {
+        Self::open(
+            tempfile::tempdir().expect("a temporary directory"),
+            Limits {
+                answer_bytes: Some(bytes),
+                ..Limits::default()
+            },
         )
     }
 
@@ -101,7 +114,11 @@ impl Machine {
 
     /// The answer to a read-only transaction outside of the log, in the notation of [`show`].
     pub fn read(&self, request: &TxnRequest) -> String {
-        match txn::read(&self.reader.store().view(), request) {
+        match txn::read(
+            &self.reader.store().view(),
+            request,
+            &mut Allowance::new(usize::MAX),
+        ) {
             Ok(response) => crate::records::show_txn(&response),
             Err(refusal) => format!("{refusal:?}"),
         }

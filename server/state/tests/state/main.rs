@@ -2,6 +2,7 @@
 //! a model too.
 
 mod alarm;
+mod allowance;
 mod auth;
 mod auth_records;
 mod check;

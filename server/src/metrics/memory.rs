@@ -1,0 +1,40 @@
+//! The metrics `keystead_memory_*`: the parts of the memory budget.
+
+use super::families::Families;
+use crate::budget::{Budget, Pool};
+
+pub(super) fn collect(budget: &Budget, families: &mut Families) {
+    let parts = || {
+        let parts = budget.parts().into_iter();
+        parts.map(|(name, pool)| ([("part", name.to_owned())], pool))
+    };
+    let mut gauges = |name, help, read: fn(&Pool) -> usize| {
+        let series = parts().map(|(labels, pool)| (labels, read(pool) as f64));
+        families.gauges(name, help, series);
+    };
+    gauges(
+        "keystead_memory_budget_bytes",
+        "The size of a part of the memory budget.",
+        Pool::limit_bytes,
+    );
+    gauges(
+        "keystead_memory_used_bytes",
+        "Bytes in use of a part of the memory budget.",
+        Pool::used_bytes,
+    );
+    gauges(
+        "keystead_memory_waiting_calls",
+        "Calls that wait for a part of the memory budget.",
+        Pool::waiting,
+    );
+    families.counters(
+        "keystead_memory_refusals_total",
+        "Calls and watchers that did not fit in a part of the memory budget.",
+        parts().map(|(labels, pool)| (labels, pool.refusals())),
+    );
+    families.counters(
+        "keystead_memory_stalled_clients_total",
+        "Calls and connections that were ended because they stalled while a part of the memory budget was short.",
+        parts().map(|(labels, pool)| (labels, pool.stalls())),
+    );
+}

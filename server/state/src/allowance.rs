@@ -1,0 +1,72 @@
+//! Limits the memory of an answer while it is read.
+//!
+//! An allowance decides only what the caller gets to see. It never changes what a request does to the state, so members
+//! with different allowances stay equal.
+
+use crate::Refusal;
+
+/// What a row of an answer takes in memory beside its payload.
+pub(crate) const ROW_BYTES: usize = 80;
+
+/// The bytes that the rows of one answer may take. A read that exceeds them drops its rows, and only measures the rest.
+#[derive(Clone, Copy, Debug)]
+pub struct Allowance {
+    limit_bytes: usize,
+    measured_bytes: usize,
+    needed_bytes: usize,
+}
+
+impl Allowance {
+    /// Allows `limit_bytes`. The read stops as soon as it exceeds them.
+    pub fn new(limit_bytes: usize) -> Self {
+        Self {
+            limit_bytes,
+            measured_bytes: limit_bytes,
+            needed_bytes: 0,
+        }
+    }
+
+    /// Lets a read that exceeds the limit go on without values, to find its size. It stops beyond `measured_bytes`.
+    pub fn measuring_up_to(self, measured_bytes: usize) -> Self {
+        Self {
+            measured_bytes: measured_bytes.max(self.limit_bytes),
+            ..self
+        }
+    }
+
+    /// What the answer takes. If the limit is exceeded, it takes at least this.
+    pub fn needed_bytes(&self) -> usize {
+        self.needed_bytes
+    }
+
+    /// Whether the answer is incomplete, and must not be sent.
+    pub fn is_exceeded(&self) -> bool {
+        self.needed_bytes > self.limit_bytes
+    }
+
+    /// Fails with [`Refusal::AnswerTooLarge`] if the limit is exceeded.
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        if !self.is_exceeded() {
+            return Ok(());
+        }
+        Err(Refusal::AnswerTooLarge {
+            needed_bytes: self.needed_bytes,
+            limit_bytes: self.limit_bytes,
+        })
+    }
+
+    /// Counts `bytes`. Returns true if they may be kept.
+    pub(crate) fn spend(&mut self, bytes: usize) -> bool {
+        self.needed_bytes = self.needed_bytes.saturating_add(bytes);
+        !self.is_exceeded()
+    }
+
+    pub(crate) fn left_bytes(&self) -> usize {
+        self.limit_bytes.saturating_sub(self.needed_bytes)
+    }
+
+    /// Whether further rows are still kept or measured.
+    pub(crate) fn wants_more(&self) -> bool {
+        self.needed_bytes <= self.measured_bytes
+    }
+}

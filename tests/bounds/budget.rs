@@ -1,0 +1,100 @@
+//! Answers within the memory budget, over gRPC and JSON.
+
+use futures::future::join_all;
+use keystead_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
+use keystead_tests::{Kind, Server, Unary, eventually, post};
+use tonic::{Code, Status};
+
+use super::{VALUE_BYTES, fill, key, metric};
+use crate::conformance::requests::{delete_range, everything, op, put, range, txn};
+
+/// Their values take 8 MB, and an answer may take 4 MiB.
+const KEYS: usize = 80;
+
+async fn member() -> Server {
+    let server = Server::start(Kind::Keystead, &["--memory-budget-bytes=16777216"], &[]).await;
+    let server = server.expect("only etcd may be missing");
+    fill(&server, KEYS).await;
+    server
+}
+
+#[track_caller]
+fn assert_says_how_to_page<T>(answer: Result<T, Status>) {
+    let status = answer.map(drop).expect_err("the answer is too large");
+    assert_eq!(status.code(), Code::ResourceExhausted);
+    assert!(status.message().contains("read in pages"), "{status}");
+}
+
+async fn assert_all_memory_returns(server: &Server) {
+    for part in ["requests", "waiting", "answers"] {
+        let name = format!("keystead_memory_used_bytes{{part=\"{part}\"}}");
+        eventually(part, async || {
+            (metric(server, &name).await == 0).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_call_whose_answer_can_never_fit_is_refused_and_changes_nothing() {
+    let server = member().await;
+    let deletion = DeleteRangeRequest {
+        prev_kv: true,
+        ..delete_range("k", "l")
+    };
+    assert_says_how_to_page(everything().send(server.channel()).await);
+    assert_says_how_to_page(deletion.clone().send(server.channel()).await);
+    for ops in [
+        vec![op(range(&key(0), &key(30))); 2],
+        vec![op(put("new", "")), op(everything())],
+        vec![op(txn(vec![], vec![op(deletion)], vec![]))],
+    ] {
+        assert_says_how_to_page(txn(vec![], ops, vec![]).send(server.channel()).await);
+    }
+    let as_json = r#"{"key":"AA==","range_end":"AA=="}"#;
+    let refusal = post(server.address(), "/v3/kv/range", as_json).await;
+    assert!(refusal.text().await.contains("read in pages"));
+    let keys = RangeRequest {
+        keys_only: true,
+        ..everything()
+    };
+    let keys = keys.send(server.channel()).await.expect("keys fit");
+    assert_eq!(keys.kvs.len(), KEYS);
+    let refusals = r#"keystead_memory_refusals_total{part="answers"}"#;
+    assert_eq!(metric(&server, refusals).await, 6);
+    assert_all_memory_returns(&server).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_that_together_exceed_the_budget_take_turns() {
+    let server = member().await;
+    let page = async |_| {
+        let page = range(&key(0), &key(30)).send(server.channel()).await;
+        assert_eq!(page.expect("it waits for its turn").kvs.len(), 30);
+    };
+    let json_page = async |_| {
+        let request = r#"{"key":"AA==","range_end":"AA==","limit":10}"#;
+        let page = post(server.address(), "/v3/kv/range", request).await;
+        assert!(page.text().await.len() > 10 * VALUE_BYTES);
+    };
+    let json_put = async |_| {
+        let request = format!(r#"{{"key":"eg==","value":"{}"}}"#, "A".repeat(800_000));
+        let answer = post(server.address(), "/v3/kv/put", &request).await;
+        assert!(answer.text().await.contains("revision"));
+    };
+    let deletion = async {
+        let deletion = DeleteRangeRequest {
+            prev_kv: true,
+            ..delete_range(&key(50), &key(KEYS))
+        };
+        let deleted = deletion.send(server.channel()).await;
+        assert_eq!(deleted.expect("it fits").prev_kvs.len(), KEYS - 50);
+    };
+    tokio::join!(
+        join_all((0..10).map(page)),
+        join_all((0..4).map(json_page)),
+        join_all((0..4).map(json_put)),
+        deletion
+    );
+    assert_all_memory_returns(&server).await;
+}
