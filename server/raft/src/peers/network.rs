@@ -222,7 +222,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Answer<VoteResponse<TypeConfig>> {
-        self.request_vote(request, true).await
+        let mut response = self.request_vote(request, true).await?;
+        // openraft takes a committed vote for a higher one even if it names the same candidate as its own. It would then drop
+        // this round and restart its election timer. It adopts only the uncommitted form anyway.
+        response.vote.committed = false;
+        Ok(response)
     }
 
     async fn full_snapshot(

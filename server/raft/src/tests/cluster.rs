@@ -459,3 +459,16 @@ fn peer_urls_of_a_truncated_membership_entry_are_not_dialled() {
     });
     cluster.write(leader, &put("through-it", "v"));
 }
+
+#[test]
+fn a_transfer_to_a_member_that_has_just_died_does_not_stop_writes_for_good() {
+    let mut cluster = Cluster::started(3);
+    let (leader, target) = (cluster.leader(), cluster.follower());
+    cluster.kill(target);
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    let trigger = cluster.member(leader).0.raft.trigger();
+    let begun = trigger.transfer_leader(Cluster::id(target));
+    runtime.unwrap().block_on(begun).unwrap();
+    cluster.write(leader, &put("k", "v"));
+    cluster.settled();
+}
