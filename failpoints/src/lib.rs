@@ -69,6 +69,14 @@ pub enum Failpoint {
     ConfirmAnyLeader,
     /// After a lost connection, a follower forwards writes again that the leader may have received.
     ForwardLost,
+    /// A leader whose disk hangs stays the leader.
+    LeadWithStalledDisk,
+    /// A leader with a slow disk hands over to a member whose disk is just as slow.
+    HandOverToSlowDisk,
+    /// A member that runs on an older copy of its data takes part as if it had only been down.
+    AcceptOlderCopy,
+    /// The time in which a member was frozen counts for its leases.
+    CountFrozenTime,
     /// The client resumes every watch from the revision in the creation message.
     ResumeFromCreated,
     /// The client delivers the first fragments of a revision before the rest has arrived.
@@ -103,7 +111,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 42] = [
+    pub const ALL: [Failpoint; 46] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -131,6 +139,10 @@ impl Failpoint {
         Failpoint::ReuseReadIndex,
         Failpoint::ConfirmAnyLeader,
         Failpoint::ForwardLost,
+        Failpoint::LeadWithStalledDisk,
+        Failpoint::HandOverToSlowDisk,
+        Failpoint::AcceptOlderCopy,
+        Failpoint::CountFrozenTime,
         Failpoint::ResumeFromCreated,
         Failpoint::SplitRevision,
         Failpoint::DeadlineFromReceipt,
@@ -178,6 +190,10 @@ impl Failpoint {
             Failpoint::ReuseReadIndex => "reuse_read_index",
             Failpoint::ConfirmAnyLeader => "confirm_any_leader",
             Failpoint::ForwardLost => "forward_lost",
+            Failpoint::LeadWithStalledDisk => "lead_with_stalled_disk",
+            Failpoint::HandOverToSlowDisk => "hand_over_to_slow_disk",
+            Failpoint::AcceptOlderCopy => "accept_older_copy",
+            Failpoint::CountFrozenTime => "count_frozen_time",
             Failpoint::ResumeFromCreated => "resume_from_created",
             Failpoint::SplitRevision => "split_revision",
             Failpoint::DeadlineFromReceipt => "deadline_from_receipt",

@@ -53,4 +53,5 @@ pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError, Self
 pub use keystead_storage::halt::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
+pub use member_attributes::OtherMembersData;
 pub use running_member::{Removal, RunningMember, StartError};

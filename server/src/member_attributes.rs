@@ -1,16 +1,56 @@
 //! Announces a starting member to its cluster: its name and addresses, and the version of a new
 //! cluster. `RunningMember` calls it before it serves clients.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::RecordKind;
 use keystead_state::Refusal;
 use prost::Message;
 
+use crate::config::Config;
 use crate::local_member::LocalMember;
 
 /// The cluster version that a new cluster starts with.
 pub(crate) const CLUSTER_VERSION: &str = "3.6.0";
+
+/// The member has the name and the peer URLs of one member of the cluster, and the data of another.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the data directory belongs to member {owner_id:x} ({owner}), but --name and --initial-advertise-peer-urls are those of \
+     member {id:x} ({name}): were volumes swapped or cloned? Give {name} its own volume back, or else replace it: run \
+     `keystead member remove {id:x}` and `keystead member add`, and start it with an empty data directory"
+)]
+pub struct OtherMembersData {
+    owner_id: u64,
+    owner: String,
+    id: u64,
+    name: String,
+}
+
+/// Checks that the member, whose data directory has the id `stored_id`, does not stand in the place of another one. A member may
+/// change its name or its addresses, so only both together prove a mistake.
+pub(crate) fn check_owner(
+    config: &Config,
+    stored_id: u64,
+    members: &[Member],
+) -> Result<(), OtherMembersData> {
+    let advertised = BTreeSet::from_iter(&config.advertise_peer_urls);
+    let configured = members.iter().find(|member| {
+        member.name == config.name && BTreeSet::from_iter(&member.peer_urls) == advertised
+    });
+    let owner = members.iter().find(|member| member.id == stored_id);
+    match configured.zip(owner) {
+        Some((configured, owner)) if configured.id != owner.id => Err(OtherMembersData {
+            owner_id: owner.id,
+            owner: owner.name.clone(),
+            id: configured.id,
+            name: configured.name.clone(),
+        }),
+        _ => Ok(()),
+    }
+}
 
 /// Proposes this member's name and addresses and the cluster version, unless the cluster already
 /// knows them.

@@ -26,8 +26,9 @@ use crate::auth::{Passwords, PeerPort, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::header::Headers;
-use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations};
+use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations, RunningClock};
 use crate::local_member::LocalMember;
+use crate::member_attributes::OtherMembersData;
 use crate::member_changes::{self, QueuedChange};
 use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
@@ -101,6 +102,9 @@ pub enum StartError {
          member anew, with an empty one"
     )]
     Removed,
+    /// The data directory belongs to another member of the cluster.
+    #[error(transparent)]
+    OtherMember(#[from] OtherMembersData),
     /// The cluster did not accept the member's name and addresses.
     #[error("the member could not publish its name and addresses: {0}")]
     Publish(Refusal),
@@ -167,8 +171,9 @@ impl RunningMember {
         let bootstrap = identify(&config.bootstrap(), stored, peer_tls.as_ref(), &interrupted)?;
         let identity = bootstrap.identity;
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
+        let lease_clock = Arc::new(RunningClock::new(BootClock));
         let lessor = Arc::new(Lessor::new(
-            Arc::new(BootClock),
+            lease_clock.clone(),
             config.consensus.election_timeout,
             config.lease_checkpoint_interval,
         ));
@@ -196,6 +201,7 @@ impl RunningMember {
             peers,
             observer.clone(),
         )?;
+        member_attributes::check_owner(&config, identity.member_id, &consensus.members())?;
         if config.users_from_certificates || reader.auth_enabled() {
             observer.peer_port.authentication_is_on();
         }
@@ -238,7 +244,8 @@ impl RunningMember {
                 Ok(_) = interrupted.wait_for(|stop| *stop) => Err(StartError::Interrupted),
             }
         })?;
-        let background = start_background(member.clone(), lessor.clone(), queued_changes)?;
+        let background =
+            start_background(member.clone(), lessor.clone(), lease_clock, queued_changes)?;
         let shards = start_shards(member, lessor, hub_queues, ports, client_tls)?;
         Ok(Self {
             consensus,
@@ -350,6 +357,7 @@ fn raft_config(
 fn start_background(
     member: Arc<LocalMember>,
     lessor: Arc<Lessor>,
+    lease_clock: Arc<RunningClock<BootClock>>,
     queued_changes: mpsc::Receiver<QueuedChange>,
 ) -> io::Result<JoinHandle<()>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -357,6 +365,7 @@ fn start_background(
     let revocations = Revocations::new(member.consensus.clone());
     let checkpoints = Checkpoints::new(member.consensus.clone());
     let tasks = [
+        lease_clock.tick().boxed(),
         lease::reap(lessor.clone(), revocations).boxed(),
         lease::checkpoint(lessor, checkpoints).boxed(),
         member_changes::apply_queued(member.clone(), queued_changes).boxed(),

@@ -21,6 +21,9 @@ pub struct Hello {
     /// The newest format that the dialing member understands. 0 stands for 1.
     #[prost(uint32, tag = "7")]
     pub newest_format: u32,
+    /// The most that the listener has reported to the dialing member.
+    #[prost(message, optional, tag = "8")]
+    pub seen: ::core::option::Option<Durable>,
 }
 /// The answer to a Hello.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -43,6 +46,19 @@ pub struct Welcome {
     /// The format that the cluster uses. Only a member of that cluster is told.
     #[prost(uint32, tag = "6")]
     pub cluster_format: u32,
+    /// The most that the dialing member has reported to the listener.
+    #[prost(message, optional, tag = "7")]
+    pub seen: ::core::option::Option<Durable>,
+}
+/// What a member has on disk. Neither number ever decreases, unless the member's data is replaced by an older copy.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Durable {
+    /// The term of its saved vote.
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    /// The number of log entries in its store.
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
 }
 /// The list of members that the listener knows.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -93,7 +109,7 @@ pub mod ask {
         Transfer(super::Transfer),
         /// Checks that the other member answers.
         #[prost(message, tag = "5")]
-        Ping(super::Nothing),
+        Ping(super::Ping),
         /// Asks for the log index that a linearizable read must wait for.
         #[prost(message, tag = "6")]
         ReadIndex(super::ReadIndex),
@@ -161,11 +177,36 @@ pub mod answer {
         DialBack(super::Nothing),
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ping {
+    /// The receiver must sync its log, unless it has just done so. The answer does not wait for that.
+    #[prost(bool, tag = "1")]
+    pub sync: bool,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Pong {
     /// The members to which the sender has a connection for calls.
     #[prost(uint64, repeated, tag = "1")]
     pub connected: ::prost::alloc::vec::Vec<u64>,
+    #[prost(message, optional, tag = "2")]
+    pub durable: ::core::option::Option<Durable>,
+    #[prost(message, optional, tag = "3")]
+    pub disks: ::core::option::Option<Disks>,
+}
+/// How fast a member's disks are.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Disks {
+    /// The longest recent wait for the disk of the log, and for that of the store.
+    #[prost(uint64, tag = "1")]
+    pub log_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub store_ms: u64,
+    /// A sync of the log has just ended, so `log_ms` is not low merely because the log is idle.
+    #[prost(bool, tag = "3")]
+    pub synced: bool,
+    /// One of the disks is slow or does not answer.
+    #[prost(bool, tag = "4")]
+    pub slow: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Nothing {}

@@ -9,6 +9,7 @@ import { findings } from "../web/model/verdict.js";
 
 Object.assign(globalThis, { location: { pathname: "/ui/" } });
 const { CONTENDERS, lockOf, queuesOf } = await import("../web/model/locks.js");
+const { decodeStatus } = await import("../web/model/status.js");
 
 /** @import { Cluster, Member } from "../web/model/cluster.js" */
 /** @import { Kind } from "../web/model/mirror.js" */
@@ -123,6 +124,8 @@ test("the verdict names the worst problem first", () => {
   assert.match(sentence({ state: "down" }), /^m3 is down; one more failure/);
   assert.match(sentence({ state: "down" }, { leader: 0n }), /^There is no leader/);
   assert.match(sentence({ state: "down" }, { alarms: [{ type: "CORRUPT", member: 1n }] }), /m1 is corrupt/);
+  const status = decodeStatus({ errors: ["etcdserver: no leader", "stalled:log "] });
+  assert.match(sentence({ status }, { leader: 0n }), /^The disk of m3 hangs or is very slow, so its log/);
   assert.match(sentence({ lag: 5000 }), /^m3 is 5,000 entries behind/);
   assert.match(sentence({}, {}, 85), /85% of its quota/);
 });

@@ -10,8 +10,8 @@
 //! | `applying` | The committed entry changes the state, and the client is answered. |
 //! | `flushing` | Later, the store gets the change and the log is purged. |
 //!
-//! `reading`, `leading`, `membership` and `checks` work beside this path, and `starting` puts everything together. Imports run
-//! one way: `types < log_storage < applying < peers < leading, checks < proposing, reading < serving < starting`.
+//! `reading`, `leading`, `membership`, `checks` and `disks` work beside this path, and `starting` puts everything together. Imports
+//! run one way: `types < log_storage < applying, disks < peers < leading, checks < proposing, reading < serving < starting`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -31,6 +31,7 @@ mod callbacks;
 mod checks;
 mod config;
 mod consensus;
+mod disks;
 mod flushing;
 mod leading;
 mod log_storage;
@@ -56,6 +57,7 @@ pub use checks::peer_hashes::{HashAnswer, HashError, PeerHash};
 pub use config::{Config, PeerTls};
 pub use consensus::Consensus;
 pub use consensus::tail::{AppliedEntry, Tail, TailError};
+pub use disks::{Disk, DiskTrouble};
 pub use keystead_state::{Format, NewerFormat};
 pub use keystead_storage::data_dir::Identity;
 pub use member_state::tails::Head;

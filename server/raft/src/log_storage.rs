@@ -129,7 +129,6 @@ impl RaftLogReader<TypeConfig> for LogReader {
 }
 
 impl LogReader {
-    #[cfg(feature = "simulation")]
     pub(crate) fn wal(&self) -> &Wal {
         &self.wal
     }
@@ -188,6 +187,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.member_state.begin_vote(vote.leader_id.term);
         let (done, saved) = tokio::sync::oneshot::channel();
         // The receiver is gone if the core has ended.
         self.log.wal.save_vote(

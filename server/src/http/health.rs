@@ -16,7 +16,8 @@ struct Health {
 }
 
 /// Answers `/health`. The parameter `exclude` names an alarm to ignore. With `serializable=true`,
-/// the answer depends neither on the other members nor on the cluster's role.
+/// the answer depends neither on the other members, nor on the cluster's role, nor on the disks'
+/// speed: liveness probes ask so, and a restart repairs none of these.
 pub(super) async fn answer(member: &LocalMember, head: &Parts) -> Answer {
     if let Some(refusal) = refuse_other_than_get(&head.method) {
         return refusal;
@@ -58,6 +59,9 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     let role = member.role();
     if !serializable && role != Role::Primary {
         return Some(format!("ROLE {}", role.as_str_name()));
+    }
+    if !serializable && let Err(trouble) = member.consensus.check_disks().await {
+        return Some(format!("DISK STALLED: {trouble}"));
     }
     if !serializable && member.consensus.status().leader == 0 {
         return Some("RAFT NO LEADER".to_owned());

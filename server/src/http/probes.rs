@@ -17,6 +17,7 @@ use crate::role::Needs;
 const LIVE: &[Check] = &[Check::SerializableRead];
 /// The checks of `/readyz`: the member can serve clients.
 const READY: &[Check] = &[
+    Check::Disk,
     Check::DataCorruption,
     Check::ServedRead,
     Check::LinearizableRead,
@@ -31,8 +32,11 @@ pub(super) struct Probe {
     all: bool,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Check {
+    /// The member can sync a write. etcd lacks this check, so a list of all checks names it only
+    /// if it fails.
+    Disk,
     DataCorruption,
     SerializableRead,
     /// A serializable read that a client would get, too.
@@ -80,10 +84,15 @@ impl Probe {
             let health = &member.metrics.health;
             health.count_check(self.name, name, result.is_ok());
             match result {
+                Ok(()) if self.all && *check == Check::Disk => {}
                 Ok(()) => report += &format!("[+]{name} ok\n"),
                 Err(reason) => {
                     failed = true;
                     report += &format!("[-]{name} failed: {reason}\n");
+                    // The reads would wait for the same disk.
+                    if *check == Check::Disk {
+                        break;
+                    }
                 }
             }
         }
@@ -109,6 +118,7 @@ impl Probe {
 impl Check {
     fn name(self) -> &'static str {
         match self {
+            Self::Disk => "disk",
             Self::DataCorruption => "data_corruption",
             Self::SerializableRead | Self::ServedRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
@@ -121,6 +131,10 @@ impl Check {
         let corrupt = AlarmType::Corrupt as i32;
         let text = |status: GrpcStatus| status.message.into_owned();
         match self {
+            Self::Disk => {
+                let checked = member.consensus.check_disks().await;
+                checked.map_err(|trouble| trouble.to_string())
+            }
             Self::DataCorruption => {
                 let mut alarms = member.reader.alarms().into_iter();
                 match alarms.any(|alarm| alarm.alarm == corrupt) {

@@ -22,7 +22,7 @@ mod revocations;
 pub use crate::leader_request::answer_about_leases as answer;
 pub use checkpointer::{Checkpoint, checkpoint};
 pub use checkpoints::Checkpoints;
-pub use clock::{BootClock, Clock};
+pub use clock::{BootClock, Clock, RunningClock};
 pub use lessor::{Lessor, Remaining, Renewal};
 pub use metrics::LeaseMetrics;
 pub use reaper::{Revoke, reap};

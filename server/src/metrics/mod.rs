@@ -7,6 +7,7 @@
 mod call_meter;
 mod calls;
 mod changes;
+mod disks;
 mod families;
 mod health;
 mod lease;
@@ -106,6 +107,7 @@ pub fn render(member: &LocalMember) -> String {
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
     memory::collect(&member.budget, &mut families);
+    disks::collect(member, &mut families);
     changes::collect(member, &mut families);
     standby::collect(member, &mut families);
     process::collect(&mut families);

@@ -13,6 +13,7 @@ use keystead_proto::etcdserverpb::{
     MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
 };
 use keystead_proto::internal::{RecordKind, Role};
+use keystead_raft::Disk;
 use keystead_state::{Refusal, Reply};
 use prost::Message;
 
@@ -203,7 +204,7 @@ impl Maintenance {
         }
     }
 
-    /// Returns the member's problems with etcd's texts, and its role unless it is a primary.
+    /// Returns the member's problems with etcd's texts, its role unless it is a primary, and its stalled disks.
     fn errors(&self, leader: u64) -> Vec<String> {
         let no_leader =
             (leader == 0).then(|| GrpcStatus::from(Refusal::NoLeader).message.into_owned());
@@ -217,7 +218,11 @@ impl Maintenance {
         });
         let role = self.member.role();
         let role = (role != Role::Primary).then(|| format!("role:{} ", role.as_str_name()));
-        no_leader.into_iter().chain(alarms).chain(role).collect()
+        let troubles = Disk::ALL.map(|disk| self.member.consensus.disk_trouble(disk));
+        let stalled = troubles.into_iter().flatten();
+        let stalled = stalled.map(|trouble| format!("stalled:{} ", trouble.disk.name()));
+        let errors = no_leader.into_iter().chain(alarms).chain(role);
+        errors.chain(stalled).collect()
     }
 }
 

@@ -19,6 +19,7 @@ macro_rules! failpoint {
     };
 }
 
+pub mod activity;
 pub mod blocking;
 pub mod data_dir;
 pub mod flusher;

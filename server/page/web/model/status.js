@@ -57,5 +57,6 @@ export function decodeStatus(status) {
     usedBytes: Number(status.dbSizeInUse ?? 0),
     quotaBytes: Number(status.dbSizeQuota ?? 0),
     alarms,
+    stalledDisks: (status.errors ?? []).flatMap((error) => /^stalled:(\w+)/.exec(error)?.[1] ?? []),
   };
 }

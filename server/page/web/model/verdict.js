@@ -25,6 +25,7 @@ const names = new Intl.ListFormat("en-GB");
  */
 export function findings(cluster, rates) {
   const problems = [
+    ...disks(cluster),
     ...leadership(cluster),
     ...alarms(cluster),
     ...availability(cluster),
@@ -45,6 +46,22 @@ function allWell({ members, status }) {
   if (unsure.length > 0) return { tone: "neutral", sentence: `${leader} leads; no word yet from ${listed(unsure)}.` };
   const up = members.length === 1 ? "the only member is up" : `all ${members.length} members are up, ${leader} leads`;
   return { tone: "good", sentence: `All is well: ${up} and no alarm is raised.` };
+}
+
+/**
+ * These come first, because a member whose disk hangs may also know no leader.
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+function* disks({ members }) {
+  for (const { name, status } of members) {
+    if (!status?.stalledDisks.length) continue;
+    yield {
+      tone: "bad",
+      sentence: `The disk of ${name} hangs or is very slow, so its ${names.format(status.stalledDisks)} cannot be written.`,
+      advice: "Check the disk. The member is not ready until the disk recovers; if it does not, replace the member.",
+    };
+  }
 }
 
 /**

@@ -112,6 +112,7 @@ impl Machine {
         let apply = move || state.lock().apply(position, applied_state, requests);
         let began = Instant::now();
         let applied = if blocks {
+            let _busy = self.context.member_state.blocking_applies.begin();
             run_blocking(apply).await?
         } else {
             apply()

@@ -117,7 +117,7 @@ async fn dial(
 ) -> Result<(Reader, Writer), HandshakeError> {
     let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
     let mut frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
-    handshake(me, to, Line::Hash, &mut frames, &mut writer).await?;
+    handshake(me, to, Line::Hash, None, &mut frames, &mut writer).await?;
     Ok((frames, writer))
 }
 

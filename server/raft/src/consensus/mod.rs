@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::callbacks::ReplySink;
+use crate::disks::{Disk, DiskTrouble, Disks};
 use crate::leading::transfer::LeadershipTransfer;
 use crate::member_state::MemberState;
 use crate::membership::{MemberChange, Members};
@@ -48,6 +49,7 @@ pub(crate) struct Inner {
     flusher: flusher::Handle,
     pub(crate) wal: Arc<Wal>,
     pub(crate) store: keystead_mvcc::Store,
+    disks: Arc<Disks>,
     unflushed_limit_bytes: u64,
     members: Members,
     leadership_transfer: LeadershipTransfer,
@@ -192,7 +194,7 @@ impl Consensus {
             last_log_index: metrics.last_log_index.unwrap_or(0),
             committed_index: metrics.local_committed.index().unwrap_or(0),
             applied_index: self.0.member_state.applied().saturating_sub(1),
-            is_leader: metrics.state == ServerState::Leader,
+            is_leader: self.is_leader(&metrics),
             is_learner: metrics.state == ServerState::Learner,
         }
     }
@@ -202,11 +204,16 @@ impl Consensus {
         self.0.member_state.applied()
     }
 
+    fn is_leader(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
+        let member_state = &self.0.member_state;
+        member_state.is_leader(metrics.state, metrics.current_term)
+    }
+
     /// The leader, unless it is lost. A leader judges this by the last acknowledgement of its quorum, a follower by the last
     /// message from the leader.
     fn leader(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
         let leader = metrics.current_leader?;
-        let is_there = if metrics.state == ServerState::Leader {
+        let is_there = if self.is_leader(metrics) {
             let silence = metrics.last_quorum_acked.map(|at| at.elapsed());
             self.0.member_state.is_lone_voter() || silence.is_none_or(|it| it < self.0.leader_lost)
         } else {
@@ -263,6 +270,24 @@ impl Consensus {
     /// The file system's error. The store is unchanged.
     pub async fn defragment(&self) -> std::io::Result<()> {
         self.0.flusher.defragment().await
+    }
+
+    /// Checks that this member can sync a write. An idle log is synced for this, at most twice a second.
+    ///
+    /// # Errors
+    /// A disk does not answer, or is much slower than those of a majority. It may take seconds to find that out.
+    pub async fn check_disks(&self) -> Result<(), DiskTrouble> {
+        self.0.disks.check().await
+    }
+
+    /// The trouble of a disk, as far as the member's own work has shown it. Returns at once.
+    pub fn disk_trouble(&self, disk: Disk) -> Option<DiskTrouble> {
+        self.0.disks.trouble(disk)
+    }
+
+    /// How long the operation in progress on a disk has taken; zero if there is none.
+    pub fn disk_wait(&self, disk: Disk) -> Duration {
+        self.0.disks.speed(disk).waiting
     }
 
     /// The metrics of the member.

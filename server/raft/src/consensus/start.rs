@@ -14,6 +14,7 @@ use crate::applying::machine::{ApplyContext, Machine};
 use crate::callbacks::Observer;
 use crate::checks::initial;
 use crate::config::Config;
+use crate::disks::Disks;
 use crate::flushing::host::FlusherHost;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::log_storage::{LogReader, LogStorage};
@@ -118,7 +119,10 @@ impl Consensus {
             member_state.clone(),
             observer.clone(),
             reader.clone(),
+            log.reader(),
         );
+        let disks = Disks::new(wal.clone(), store.clone(), member_state.clone(), &config);
+        let disks = Arc::new(disks);
         let (reads, rounds) = reads::channel();
         let unflushed_limit_bytes = config.unflushed_limit_bytes;
         let (leader_lost, election_timeout) =
@@ -138,6 +142,7 @@ impl Consensus {
             observer,
             flusher_thread,
             wal: wal.clone(),
+            disks: disks.clone(),
             peer_shared,
             listeners,
             forwards,
@@ -158,6 +163,7 @@ impl Consensus {
             flusher,
             wal,
             store,
+            disks,
             unflushed_limit_bytes,
             members,
             leadership_transfer,

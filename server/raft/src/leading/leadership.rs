@@ -71,7 +71,7 @@ pub(crate) async fn follow(
             }
             known_membership = *membership.log_id();
             let leader = match metrics.current_leader {
-                _ if metrics.state.is_leader() => Leader::Me { term },
+                _ if member_state.is_leader(metrics.state, term) => Leader::Me { term },
                 Some(id) if id != me => Leader::Other { id, term },
                 // After a restart, a former leader still finds itself in its stored vote.
                 _ => Leader::Unknown,
@@ -99,6 +99,7 @@ pub(crate) async fn follow(
         tokio::select! {
             changed = metrics.changed() => if changed.is_err() { return },
             () = member_state.term_applied.notified() => {}
+            () = member_state.vote_begun.notified() => {}
         }
     }
 }

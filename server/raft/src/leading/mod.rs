@@ -3,5 +3,6 @@
 pub(crate) mod heartbeats;
 pub(crate) mod leadership;
 pub(crate) mod placement;
+pub(crate) mod slow_disk;
 pub(crate) mod step_down;
 pub(crate) mod transfer;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use keystead_proto::peer::{Nothing, answer, ask};
+use keystead_proto::peer::Ping;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{sleep, timeout};
 
@@ -88,12 +88,11 @@ impl LeaderPlacement {
             .map(|(voter, _)| voter)
     }
 
+    /// `None` also for a voter with a slow disk, which would hand the leadership back.
     async fn ask_for_connections(&self, voter: u64) -> Option<(u64, Vec<u64>)> {
-        let connections = self.peers.connections(voter);
-        let ping = connections.calls.call(ask::What::Ping(Nothing {}));
-        match timeout(self.interval, ping).await {
-            Ok(Ok(answer::What::Ping(pong))) => Some((voter, pong.connected)),
-            _ => None,
-        }
+        let ping = self.peers.ping(voter, Ping::default());
+        let pong = timeout(self.interval, ping).await.ok()??;
+        let is_slow = pong.disks.is_some_and(|disks| disks.slow);
+        (!is_slow).then_some((voter, pong.connected))
     }
 }

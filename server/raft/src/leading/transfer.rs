@@ -1,7 +1,8 @@
-//! Transfers the leadership to another member, on request or before this member stops.
+//! Transfers the leadership to another member, on request, because of a slow disk, or before this member stops.
 //!
 //! During a transfer the leader accepts no proposals and sends no heartbeats. So it starts only if the target answered
-//! recently and has almost the whole log.
+//! recently and has almost the whole log. openraft never calls a transfer off: if the target does not take over, the silence
+//! ends the term, by an election or by `step_down.rs`.
 
 use std::time::Duration;
 
@@ -60,16 +61,20 @@ impl LeadershipTransfer {
     /// Transfers the leadership to the most up-to-date voter that can lead. Gives up soon, because stopping without a
     /// transfer only costs an election.
     pub(crate) async fn before_stop(&self) {
-        let Some(target) = self.successor(&self.raft.metrics().borrow_watched()) else {
+        let Some(target) = self.successor(|_| true) else {
             return;
         };
-        let patience = 2 * self.election_timeout;
         let to = format!("{target:016x}");
-        match tokio::time::timeout(patience, self.transfer(target)).await {
-            Ok(Ok(())) => tracing::info!(to, "transferred the leadership before stopping"),
-            Ok(Err(reason)) => tracing::warn!(to, %reason, "could not transfer the leadership"),
-            Err(_) => tracing::warn!(to, "the leadership transfer timed out"),
+        match self.briefly_to(target).await {
+            Ok(()) => tracing::info!(to, "transferred the leadership before stopping"),
+            Err(reason) => tracing::warn!(to, %reason, "could not transfer the leadership"),
         }
+    }
+
+    /// Like [`to`](Self::to), but waits only as long as an election may take.
+    pub(crate) async fn briefly_to(&self, target: u64) -> Result<(), Refusal> {
+        let moved = tokio::time::timeout(2 * self.election_timeout, self.transfer(target)).await;
+        moved.unwrap_or(Err(Refusal::TransferTimeout))
     }
 
     async fn transfer(&self, target: u64) -> Result<(), Refusal> {
@@ -142,14 +147,17 @@ impl LeadershipTransfer {
         answers && last <= entries(metrics, id) + LAG_ENTRIES
     }
 
-    fn successor(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
+    /// The most up-to-date voter that `is_wanted` and can lead. `None` also if this member does not lead.
+    pub(crate) fn successor(&self, is_wanted: impl Fn(u64) -> bool) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = &*metrics.borrow_watched();
         if metrics.current_leader != Some(metrics.id) {
             return None;
         }
         let membership = metrics.membership_config.membership();
         let others = membership.voter_ids().filter(|voter| *voter != metrics.id);
         others
-            .filter(|voter| self.is_fit(metrics, *voter))
+            .filter(|voter| is_wanted(*voter) && self.is_fit(metrics, *voter))
             .max_by_key(|voter| entries(metrics, *voter))
     }
 }

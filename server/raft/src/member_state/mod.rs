@@ -11,6 +11,7 @@ mod transfers;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use keystead_storage::activity::Activity;
 use keystead_storage::{Position, position_after};
 use openraft::{Instant as _, RaftMetrics, ServerState};
 use tokio::sync::Notify;
@@ -29,6 +30,8 @@ pub(crate) struct MemberState {
     applied: AtomicU64,
     /// The term of the last applied entry.
     applied_term: AtomicU64,
+    /// The term of the last vote that this member has begun to save.
+    vote_term: AtomicU64,
     /// Whether this member leads and has applied everything from earlier terms.
     leading: AtomicBool,
     /// Whether this member is the only voter.
@@ -48,6 +51,10 @@ pub(crate) struct MemberState {
     pub(crate) applied_more: Notify,
     /// Notified when an entry of a new term was applied.
     pub(crate) term_applied: Notify,
+    /// Notified when the member begins to save a vote.
+    pub(crate) vote_begun: Notify,
+    /// The entries that are applied on a blocking thread, where they may wait for the store's disk.
+    pub(crate) blocking_applies: Activity,
     pub(crate) metrics: Metrics,
 }
 
@@ -57,6 +64,7 @@ impl MemberState {
             member_id,
             applied: AtomicU64::new(0),
             applied_term: AtomicU64::new(0),
+            vote_term: AtomicU64::new(0),
             leading: AtomicBool::new(false),
             lone_voter: AtomicBool::new(false),
             learner: AtomicBool::new(false),
@@ -69,6 +77,8 @@ impl MemberState {
             addresses: PeerUrls::default(),
             applied_more: Notify::new(),
             term_applied: Notify::new(),
+            vote_begun: Notify::new(),
+            blocking_applies: Activity::default(),
             metrics: Metrics::default(),
         }
     }
@@ -92,6 +102,17 @@ impl MemberState {
 
     pub(crate) fn applied_term(&self) -> u64 {
         self.applied_term.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn begin_vote(&self, term: u64) {
+        self.vote_term.store(term, Ordering::Release);
+        self.vote_begun.notify_one();
+    }
+
+    /// Whether this member is the leader, given openraft's `state` and `term`. openraft updates those only after it has saved a
+    /// vote, so with a disk that hangs they would show a leader long after another one was elected.
+    pub(crate) fn is_leader(&self, state: ServerState, term: u64) -> bool {
+        state.is_leader() && self.vote_term.load(Ordering::Acquire) <= term
     }
 
     pub(crate) fn set_leading(&self, leading: bool) {
@@ -157,7 +178,7 @@ impl MemberState {
     /// Whether this member leads and no other can: a quorum acknowledged its leadership less than an election `timeout` ago.
     pub(crate) fn leads(&self, metrics: &RaftMetrics<TypeConfig>, timeout: Duration) -> bool {
         let acknowledged = metrics.last_quorum_acked.map(|at| at.elapsed());
-        metrics.state == ServerState::Leader
+        self.is_leader(metrics.state, metrics.current_term)
             && (self.is_lone_voter()
                 || acknowledged.is_some_and(|it| it < timeout && it < self.suspends.awake()))
     }

@@ -72,7 +72,9 @@ async fn greet(
     mut connection: OpenConnection,
 ) -> Result<OpenConnection, HandshakeError> {
     let OpenConnection { frames, writer } = &mut connection;
-    let welcome = handshake(shared.me, target, line, frames, writer).await?;
+    let seen = shared.witness.seen(target);
+    let welcome = handshake(shared.me, target, line, seen, frames, writer).await?;
+    shared.witness.check(target, welcome.seen);
     let newest = Format::numbered(welcome.newest_format);
     let met = shared.agreement.meet(target, newest);
     met.map_err(HandshakeError::Refused)?;

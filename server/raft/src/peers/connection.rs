@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Buf as _;
-use keystead_proto::peer::{Answer, Appended, Nothing, answer, ask};
+use keystead_proto::peer::{Answer, Appended, Ping, answer, ask};
 use keystead_storage::halt::halt;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
@@ -455,7 +455,7 @@ impl Exchange {
         if self.last_received.elapsed() > self.answer_timeout / 4 {
             let id = next(&self.last_id);
             self.waiters.insert(id, Waiter::Ping);
-            self.out.put(id, ask::What::Ping(Nothing {}));
+            self.out.put(id, ask::What::Ping(Ping::default()));
         }
         Ok(())
     }

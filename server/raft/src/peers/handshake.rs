@@ -5,7 +5,7 @@
 use std::io;
 
 use bytes::BytesMut;
-use keystead_proto::peer::{Hello, Line, Welcome};
+use keystead_proto::peer::{Durable, Hello, Line, Welcome};
 use keystead_state::{Format, NewerFormat};
 use keystead_storage::data_dir::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -35,11 +35,12 @@ pub(crate) enum HandshakeError {
     Io(#[from] io::Error),
 }
 
-/// Does the dialling side's half of the handshake.
+/// Does the dialling side's half of the handshake. `seen` is the most that the listener has reported to this member.
 pub(crate) async fn handshake<R, W>(
     me: Identity,
     to: u64,
     line: Line,
+    seen: Option<Durable>,
     frames: &mut FrameReader<R>,
     writer: &mut W,
 ) -> Result<Welcome, HandshakeError>
@@ -55,6 +56,7 @@ where
         line: line.into(),
         dials_back: true,
         newest_format: Format::NEWEST.number(),
+        seen,
     };
     send(writer, &hello).await?;
     let welcome = frames.next().await?;

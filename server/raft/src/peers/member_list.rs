@@ -136,7 +136,7 @@ async fn ask(url: &str, tls: Option<&PeerTls>) -> Result<Roster, HandshakeError>
     };
     let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
     let mut frames = FrameReader::new(reader, frame::MAX_BYTES);
-    let welcome = handshake(nobody, 0, Line::Inquiry, &mut frames, &mut writer).await?;
+    let welcome = handshake(nobody, 0, Line::Inquiry, None, &mut frames, &mut writer).await?;
     let roster = welcome.roster.unwrap_or_default();
     let members = roster.members.into_iter().map(Member::decode);
     Ok(Roster {

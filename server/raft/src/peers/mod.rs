@@ -25,6 +25,7 @@ pub(crate) mod frame;
 pub(crate) mod handshake;
 mod member_list;
 mod network;
+mod older_copy;
 mod outbox;
 mod pings;
 mod snapshot_send;
@@ -36,7 +37,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_proto::peer;
+use keystead_proto::peer::{self, Ping, Pong, answer, ask};
 use keystead_state::Reader;
 use keystead_storage::data_dir::Identity;
 use parking_lot::Mutex;
@@ -50,11 +51,13 @@ pub(crate) use pings::send as send_pings;
 
 use crate::callbacks::Observer;
 use crate::config::{Config, PeerTls};
+use crate::log_storage::LogReader;
 use crate::member_state::MemberState;
 use crate::task::boxed;
 use agreement::Agreement;
 use connection::PeerConnection;
 use dial_back::DialBacks;
+use older_copy::Witness;
 
 /// How long a peer may take to answer on the log's connection: its disk may be slow.
 const LOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -77,6 +80,7 @@ pub(crate) struct Shared {
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) agreement: Agreement,
     pub(crate) dial_backs: DialBacks,
+    pub(crate) witness: Witness,
 }
 
 impl Shared {
@@ -85,8 +89,10 @@ impl Shared {
         member_state: Arc<MemberState>,
         observer: Arc<dyn Observer>,
         reader: Reader,
+        log: LogReader,
     ) -> Self {
         Self {
+            witness: Witness::new(config.identity.member_id, log, member_state.clone()),
             me: config.identity,
             tls: config.tls.clone(),
             timing: Timing {
@@ -179,6 +185,15 @@ impl Peers {
         });
         connections.insert(target, created.clone());
         created
+    }
+
+    /// Pings a member. Returns `None` if the connection fails.
+    pub(crate) async fn ping(&self, target: u64, ping: Ping) -> Option<Pong> {
+        let connections = self.connections(target);
+        match connections.calls.call(ask::What::Ping(ping)).await {
+            Ok(answer::What::Ping(pong)) => Some(pong),
+            _ => None,
+        }
     }
 
     /// How long the connection to a member has been open without interruption; `None` if it is not open.

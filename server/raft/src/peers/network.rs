@@ -13,8 +13,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -90,6 +90,10 @@ fn rpc_error(error: &ConnectionError) -> RPCError<TypeConfig> {
         ConnectionError::NotSent(_) => Unreachable::new(error).into(),
         ConnectionError::Lost(_) => NetworkError::new(error).into(),
     }
+}
+
+fn is_conflict(error: &StreamAppendError<TypeConfig>) -> bool {
+    matches!(error, StreamAppendError::Conflict(_))
 }
 
 fn invalid_answer(error: &InvalidMessage) -> RPCError<TypeConfig> {
@@ -180,6 +184,12 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 _ => None,
             })
             .await?;
+        if result.as_ref().is_err_and(is_conflict) {
+            tracing::warn!(
+                peer = format!("{:016x}", self.target),
+                "a member has lost log entries that it had acknowledged; if it runs on an older copy of its data, replace it"
+            );
+        }
         self.heartbeat_answered = Some(Instant::now());
         self.note_round_trip(began.elapsed());
         Ok(AppendEntriesResponse::from(result))

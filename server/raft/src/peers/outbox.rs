@@ -115,7 +115,7 @@ impl Buf for Outbox {
 
 #[cfg(test)]
 mod tests {
-    use keystead_proto::peer::{Entry, LogId, Nothing, Vote};
+    use keystead_proto::peer::{Entry, LogId, Ping, Vote};
 
     use super::*;
 
@@ -138,7 +138,7 @@ mod tests {
         let [small, limit, large] =
             [1, COPIED_BYTES, COPIED_BYTES + 1].map(|bytes| Bytes::from(vec![9; bytes]));
         let requests = [
-            ask::What::Ping(Nothing {}),
+            ask::What::Ping(Ping::default()),
             append(&[large.clone(), large.clone()]),
             append(&[small.clone(), large, limit.clone()]),
             append(&[limit]),

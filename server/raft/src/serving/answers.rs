@@ -64,6 +64,8 @@ mod tests {
     const TAKEN: answer::What = answer::What::Taken(Nothing {});
     const PING: answer::What = answer::What::Ping(Pong {
         connected: Vec::new(),
+        durable: None,
+        disks: None,
     });
 
     /// Starts a writer. Returns the far end of its socket, and a function that sends it an answer.

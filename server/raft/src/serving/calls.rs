@@ -7,16 +7,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use keystead_proto::peer::{
-    self, Answer, Append, Ask, Ballot, Forward, Hello, Nothing, Pong, ReadIndex, Reason, Refused,
-    Transfer, answer, ask,
+    self, Answer, Append, Ask, Ballot, Forward, Hello, Nothing, Ping, Pong, ReadIndex, Reason,
+    Refused, Transfer, answer, ask,
 };
 use keystead_state::Format;
+use keystead_storage::position_after;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::{AppendEntriesResponse, StreamAppendError};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use super::{PeerServer, Reader, disconnected, invalid};
+use crate::applying::machine::last_flush;
 use crate::peers::{Shared, translate};
 use crate::proposing::proposer::{ForwardAnswer, ForwardSink};
 use crate::proposing::queue::ForwardId;
@@ -82,9 +84,7 @@ impl PeerServer {
             ask::What::Append(append) => self.append(append).await,
             ask::What::Ballot(ballot) => self.vote(&ballot).await,
             ask::What::Transfer(transfer) => self.transfer(&transfer).await,
-            ask::What::Ping(_) => Ok(answer::What::Ping(Pong {
-                connected: self.peers.connected(),
-            })),
+            ask::What::Ping(ping) => Ok(answer::What::Ping(self.pong(ping))),
             ask::What::ReadIndex(asked) => self.read_index(from, asked).await,
             ask::What::Backing(vote) => self.confirm_vote(vote),
             ask::What::Forward(forward) => self.forward(forward, format).await,
@@ -130,10 +130,26 @@ impl PeerServer {
             None => appended.await,
         };
         let result = done.map_err(stopping)?.into_stream_result(prev, prev);
-        if result.is_ok() {
-            self.shared.member_state.heard_leader();
+        match result {
+            Ok(_) => self.shared.member_state.heard_leader(),
+            Err(StreamAppendError::Conflict(entry)) if is_heartbeat => {
+                let leader = vote.leader_id.voted_for;
+                self.shared.witness.lacks_acknowledged(leader, entry);
+            }
+            Err(_) => {}
         }
         Ok(answer::What::Appended(translate::appended(1, &result)))
+    }
+
+    fn pong(&self, ping: Ping) -> Pong {
+        let flushed = last_flush(&self.context.flusher).ok().flatten();
+        let flushed = flushed.and_then(|applied_state| applied_state.last);
+        let flushed = flushed.map_or(0, |last| position_after(last.index));
+        Pong {
+            connected: self.peers.connected(),
+            durable: Some(self.shared.witness.durable(flushed)),
+            disks: Some(self.context.disks.report(ping)),
+        }
     }
 
     async fn vote(&self, ballot: &Ballot) -> Result<answer::What, (Reason, String)> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use keystead_proto::peer::{Answer, Ask, Pong, answer, ask};
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, StreamAppendError};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -119,10 +119,23 @@ async fn acknowledge(
             count += 1;
             result = next;
         }
+        if matches!(result, Err(StreamAppendError::Conflict(_))) {
+            await_first_heartbeat(&server).await;
+        }
         last_matched = result.as_ref().ok().cloned();
         let what = Some(answer::What::Appended(translate::appended(count, &result)));
         if answers.send(Answer { id, what }).await.is_err() {
             return;
         }
+    }
+}
+
+/// Waits until this member has accepted a leader since its start, for at most an election timeout. A heartbeat shows whether the
+/// member runs on an older copy of its data, but only until a conflict makes the leader forget what the member had acknowledged.
+async fn await_first_heartbeat(server: &PeerServer) {
+    let (shared, began) = (&server.shared, Instant::now());
+    let election = shared.timing.election;
+    while shared.member_state.leader_silence().is_none() && began.elapsed() < election {
+        tokio::time::sleep(election / 100).await;
     }
 }

@@ -23,6 +23,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::disks::Disks;
 use crate::log_storage::LogReader;
 use crate::metrics::InProgress;
 use crate::peers::frame::FrameReader;
@@ -30,7 +31,7 @@ use crate::peers::handshake::{OTHER_MEMBER, refusal, send, welcome};
 use crate::peers::socket::{OpenConnection, Socket};
 use crate::peers::{Peers, Shared, connect, is_from_etcd};
 use crate::proposing::queue::ProposalQueue;
-use crate::raft_handle::Raft;
+use crate::raft_handle::{Raft, member_ids};
 use crate::reading::reads::Reads;
 use crate::task::boxed;
 use crate::types::member_info::published_members;
@@ -56,6 +57,7 @@ pub(crate) struct ServerContext {
     pub(crate) reads: Reads,
     pub(crate) reader: keystead_state::Reader,
     pub(crate) flusher: flusher::Handle,
+    pub(crate) disks: Arc<Disks>,
     pub(crate) install_marker: Arc<InstallMarker>,
     /// While more than this waits for a flush, appends wait.
     pub(crate) unflushed_limit_bytes: u64,
@@ -177,6 +179,10 @@ async fn connection(
     if hello.line() == Line::Inquiry || welcome.removed || !welcome.refusal.is_empty() {
         return Ok(());
     }
+    // A cluster that was forced from a copy owes nothing to members that the copy does not know.
+    if member_ids(&server.context.raft).contains(&hello.from) {
+        server.shared.witness.check(hello.from, hello.seen);
+    }
     if hello.line() == Line::DialBack {
         let connection = OpenConnection { frames, writer };
         server.shared.dial_backs.deliver(hello.from, connection);
@@ -224,6 +230,7 @@ impl PeerServer {
                 Welcome {
                     removed: self.context.reader.was_removed(hello.from),
                     cluster_format: agreement.in_use().number(),
+                    seen: self.shared.witness.seen(hello.from),
                     ..welcome(met.err())
                 }
             }

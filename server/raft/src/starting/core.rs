@@ -23,10 +23,12 @@ use crate::applying::forwarded_writes::ForwardedWrites;
 use crate::applying::machine::Machine;
 use crate::callbacks::Observer;
 use crate::config::Config;
+use crate::disks::Disks;
 use crate::flushing::purge;
 use crate::leading::heartbeats;
 use crate::leading::leadership::{self, Leadership};
 use crate::leading::placement::LeaderPlacement;
+use crate::leading::slow_disk::DiskComparison;
 use crate::leading::step_down::StepDown;
 use crate::log_storage::LogStorage;
 use crate::member_state::MemberState;
@@ -68,6 +70,7 @@ pub(crate) struct Core {
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) flusher_thread: FlusherThread,
     pub(crate) wal: Arc<Wal>,
+    pub(crate) disks: Arc<Disks>,
     pub(crate) peer_shared: peers::Shared,
     /// The listeners for connections of other members.
     pub(crate) listeners: Vec<PeerListener>,
@@ -167,6 +170,7 @@ impl Core {
             reads: self.reads,
             reader: self.reader,
             flusher: self.flusher_thread.handle.clone(),
+            disks: self.disks.clone(),
             install_marker: self.install_marker,
             unflushed_limit_bytes: self.config.unflushed_limit_bytes,
         };
@@ -192,6 +196,9 @@ impl Core {
         let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
         spawn(step_down.run(leading.clone()));
         spawn(LeaderPlacement::new(raft.clone(), peers.clone(), &self.config).run());
+        let watching = spawn(self.disks.clone().watch());
+        let comparison = DiskComparison::new(raft.clone(), peers.clone(), self.disks, &self.config);
+        spawn(comparison.run(leading.clone()));
         spawn(purge::follow(
             raft.clone(),
             self.flusher_thread.purgeable.clone(),
@@ -219,6 +226,7 @@ impl Core {
             how = stopped => how.unwrap_or(Stop::AsItStands),
             reason = ended(&raft) => halt(&reason),
         };
+        watching.abort();
         self.queue.close();
         if how == Stop::Cleanly && tokio::time::timeout(DRAIN, proposer).await.is_err() {
             tracing::warn!("stopping although some proposals are not answered");
@@ -251,6 +259,9 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
         enable_pre_vote: Some(true),
         // A restarted leader must start a new term to learn what was committed before.
         enable_leader_restore: Some(false),
+        // A follower that has lost acknowledged entries stops (`peers/older_copy.rs`), but not one of an earlier release. Without
+        // this, the leader would offer it the same entries again and again, without a pause.
+        allow_log_reversion: Some(true),
         ..RaftConfig::default()
     })
 }

@@ -2,6 +2,8 @@
 
 use keystead_counters::{Counter, Gauge, Histogram, doubling};
 
+use crate::activity::Activity;
+
 /// From 1 ms to 8 s.
 static COMMITS: [u64; 14] = doubling(1_000_000);
 /// From 0.1 s to 7 minutes.
@@ -14,6 +16,8 @@ static COMPACTIONS: [u64; 14] = doubling(100_000_000);
 /// The metrics of the flusher. Durations are in nanoseconds.
 #[derive(Debug)]
 pub struct Metrics {
+    /// The flusher's turns: a command, or its periodic work.
+    pub turns: Activity,
     /// The commits of the store's transactions. Their size is limited, unlike that of a flush, so they measure the disk.
     pub commits: Histogram,
     /// Defragmentations.
@@ -46,6 +50,7 @@ pub struct AutoDefragCounts {
 impl Default for Metrics {
     fn default() -> Self {
         Self {
+            turns: Activity::default(),
             commits: Histogram::new(&COMMITS),
             defragmentations: Histogram::new(&DEFRAGMENTATIONS),
             defragmenting: Gauge::default(),

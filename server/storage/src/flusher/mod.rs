@@ -218,8 +218,11 @@ struct Task {
 
 impl Task {
     async fn run(mut self) {
+        let metrics = self.metrics.clone();
         loop {
-            match self.inbox.receive(self.wait()).await {
+            let command = self.inbox.receive(self.wait()).await;
+            let _turn = metrics.turns.begin();
+            match command {
                 Some(Command::Due) | None => self.run_periodic_work().await,
                 Some(Command::Flush(answer)) => {
                     // The caller may have stopped waiting. The same holds for the answers below.

@@ -50,6 +50,7 @@ use queue::{Operation, check_order, entry_bytes, parts};
 use segment::{Segment, SegmentPool};
 use writer::Writer;
 
+use crate::activity::Activity;
 use crate::blocking::{WakeSignal, Worker, start};
 
 /// Called once, when an operation is durable or when the log failed before that. It runs on the log's thread between two
@@ -87,6 +88,7 @@ struct Shared {
     synced: AtomicU64,
     counting: Arc<AtomicCounters>,
     timing: Timing,
+    activity: Activity,
 }
 
 struct State {
@@ -161,6 +163,7 @@ impl Wal {
             synced,
             counting,
             timing: Timing::default(),
+            activity: Activity::default(),
         });
         let writing = shared.clone();
         let no_thread = |source| OpenError::Io {
@@ -276,6 +279,23 @@ impl Wal {
     /// Any [`WalError`]. `done` is not called.
     pub fn barrier(&self, done: Done) -> Result<(), WalError> {
         self.shared.submit(Operation::Barrier { done })
+    }
+
+    /// Lets an idle log sync, so that [`Wal::activity`] shows whether its disk answers. The log does not grow by that.
+    pub fn sync_if_idle(&self) {
+        let Ok(mut state) = self.shared.accepting() else {
+            return;
+        };
+        if state.queue.is_empty() && self.shared.activity.current().is_none() {
+            state.queue(Operation::Sync);
+            drop(state);
+            self.shared.queued.notify_one();
+        }
+    }
+
+    /// The writer's operations. Each ends with a sync.
+    pub fn activity(&self) -> &Activity {
+        &self.shared.activity
     }
 
     /// Reads the entries of `range` in order, until their payloads exceed `max_bytes`, but at least one. Purged entries are

@@ -28,6 +28,8 @@ pub(super) enum Operation {
     Barrier {
         done: Done,
     },
+    /// Syncs the log even if nothing was written.
+    Sync,
 }
 
 impl Operation {
@@ -50,7 +52,8 @@ impl Operation {
             | Operation::Barrier { done } => done(result()),
             Operation::Append { done: None, .. }
             | Operation::Truncate { .. }
-            | Operation::Purge { .. } => {}
+            | Operation::Purge { .. }
+            | Operation::Sync => {}
         }
     }
 }

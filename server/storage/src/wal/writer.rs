@@ -155,7 +155,7 @@ impl Writer {
                 Operation::Truncate { last_kept } => self.builder.truncate(*last_kept),
                 Operation::Purge { upto } => self.builder.purge(*upto),
                 Operation::Vote { vote, .. } => self.builder.vote(vote),
-                Operation::Barrier { .. } => {}
+                Operation::Barrier { .. } | Operation::Sync => {}
             }
         }
     }
@@ -164,6 +164,7 @@ impl Writer {
     async fn write(&mut self, shared: &Shared, pending: &PendingBatch) -> Result<(), WalError> {
         // A barrier on its own needs no write: batches are written in order, so everything before it is durable.
         if !self.builder.is_empty() || pending.committed != self.committed {
+            let _busy = shared.activity.begin();
             let batch_len = self.write_batch(shared, pending).await?;
             let counting = &shared.counting;
             counting.bytes.fetch_add(batch_len, Relaxed);
@@ -172,6 +173,12 @@ impl Writer {
             self.note_written(shared, pending);
             self.publish(shared, pending);
             self.offset += batch_len;
+        } else if matches!(pending.operations.first(), Some(Operation::Sync)) {
+            let _busy = shared.activity.begin();
+            if let Some(active) = &self.active {
+                let synced = sync(&*active.file).await;
+                synced.map_err(failed("sync", shared, active))?;
+            }
         }
         shared.state.lock().queue_bytes -= pending.bytes;
         Ok(())

@@ -1,0 +1,23 @@
+//! The metrics `keystead_disk_*`. etcd's histograms get a sample only when a sync ends, so they show
+//! nothing of a disk that hangs.
+
+use keystead_raft::Disk;
+
+use super::families::Families;
+use crate::local_member::LocalMember;
+
+pub(super) fn collect(member: &LocalMember, families: &mut Families) {
+    let consensus = &member.consensus;
+    let labels = |disk: Disk| [("disk", disk.name().to_owned())];
+    families.gauges(
+        "keystead_disk_wait_seconds",
+        "How long the operation in progress has waited for the disk.",
+        Disk::ALL.map(|disk| (labels(disk), consensus.disk_wait(disk).as_secs_f64())),
+    );
+    let is_stalled = |disk| f64::from(u8::from(consensus.disk_trouble(disk).is_some()));
+    families.gauges(
+        "keystead_disk_stalled",
+        "1 while the disk does not answer, or is much slower than those of the other members.",
+        Disk::ALL.map(|disk| (labels(disk), is_stalled(disk))),
+    );
+}
