@@ -44,7 +44,7 @@ use watchers::Watchers;
 use crate::power::disk::LossyDirectory;
 
 /// One cycle per fault.
-const CYCLES: u64 = 21;
+const CYCLES: u64 = 23;
 const LONG_CYCLES: u64 = 1000;
 /// With five members, fewer cycles reach the same situations.
 const CYCLES_OF_FIVE: u64 = 8;

@@ -57,6 +57,8 @@ pub enum Fault {
     CutAllPower,
     /// Delays every sync of one member.
     SlowSyncs,
+    /// Lets the syncs of one member hang. The others must serve meanwhile.
+    HangSyncs,
     /// Keeps one member down until it is far behind.
     FallBehind,
     /// Also interrupts the snapshot that the member then needs.
@@ -64,6 +66,8 @@ pub enum Fault {
     /// Stops one member with SIGTERM and starts it again.
     Restart,
     Pause,
+    /// Pauses one member until all others have served without it.
+    Freeze,
     /// Holds back all messages to and from one member.
     Isolate,
     /// Drops the leader's messages until the others have elected a new leader, so that it must truncate uncommitted entries.
@@ -89,12 +93,13 @@ pub enum Fault {
 }
 
 /// The faults that work on both servers, with three members and any disk.
-const FAULTS: [Fault; 17] = [
+const FAULTS: [Fault; 18] = [
     Fault::KillOne,
     Fault::KillAll,
     Fault::FallBehind,
     Fault::Restart,
     Fault::Pause,
+    Fault::Freeze,
     Fault::Isolate,
     Fault::DeposeLeader,
     Fault::RefuseConnections,
@@ -213,6 +218,19 @@ impl Nemesis {
                 self.wait().await;
                 self.disks[victim].disk.slow_syncs(Duration::ZERO);
             }
+            Fault::HangSyncs => {
+                self.disks[victim].disk.hang_syncs();
+                self.others_serve(cluster, observations, victim, fault)
+                    .await;
+                self.disks[victim].disk.slow_syncs(Duration::ZERO);
+            }
+            Fault::Freeze => {
+                self.pauses += 1;
+                cluster.member(victim).pause();
+                self.others_serve(cluster, observations, victim, fault)
+                    .await;
+                cluster.member(victim).resume();
+            }
             Fault::Restart => {
                 block_in_place(|| cluster.member(victim).terminate());
                 cluster.member(victim).launch();
@@ -247,8 +265,12 @@ impl Nemesis {
         if self.remaining.is_empty() {
             self.remaining = FAULTS.to_vec();
             if !self.disks.is_empty() {
-                self.remaining
-                    .extend([Fault::CutPower, Fault::CutAllPower, Fault::SlowSyncs]);
+                self.remaining.extend([
+                    Fault::CutPower,
+                    Fault::CutAllPower,
+                    Fault::SlowSyncs,
+                    Fault::HangSyncs,
+                ]);
             }
             if cluster.kind() == Kind::Keystead {
                 self.remaining.push(Fault::InterruptSnapshot);
@@ -390,15 +412,26 @@ impl Nemesis {
 
     async fn stall_port(&mut self, cluster: &Cluster, observations: &Observations, victim: usize) {
         self.partitions += 1;
-        let others = (0..cluster.size()).filter(|other| *other != victim);
-        for other in others.clone() {
+        for other in (0..cluster.size()).filter(|other| *other != victim) {
             cluster.network().stall_dials(other, victim);
         }
+        self.others_serve(cluster, observations, victim, Fault::StallPort)
+            .await;
+    }
+
+    /// Waits for a write through each member but the victim of the fault.
+    async fn others_serve(
+        &mut self,
+        cluster: &Cluster,
+        observations: &Observations,
+        victim: usize,
+        fault: Fault,
+    ) {
         // Writes that were in progress may still succeed.
         self.wait().await;
-        for other in others {
+        for other in (0..cluster.size()).filter(|other| *other != victim) {
             let before = observations.writes_through(other);
-            let what = format!("a write through member {other} while the port of {victim} stalls");
+            let what = format!("a write through member {other} during {fault:?} of {victim}");
             eventually(&what, async || {
                 (observations.writes_through(other) > before).then_some(())
             })

@@ -1,10 +1,10 @@
-//! The remaining time of leases when the leader changes.
+//! The remaining time of leases when the leader changes or is frozen.
 
 use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keystead_proto::etcdserverpb::{LeaseGrantRequest, MoveLeaderRequest};
-use keystead_tests::{Cluster, Kind, Unary, http, keep_alive};
+use keystead_tests::{Cluster, Kind, Server, Unary, http, keep_alive};
 use tokio::time::sleep;
 
 use super::leader::{TTL_SECS, grant, time_to_live};
@@ -162,4 +162,18 @@ async fn ttl_after_leader_change(cluster: &Cluster, lease: i64) -> i64 {
 
 fn secs_since(begin: Instant) -> i64 {
     begin.elapsed().as_secs_f64().ceil() as i64
+}
+
+/// etcd would expire the lease.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_time_in_which_a_single_member_is_frozen_does_not_count_for_leases() {
+    let mut server = Server::keystead().await;
+    let (id, ttl) = (7, 5);
+    let granted = LeaseGrantRequest { id, ttl }.send(server.channel()).await;
+    granted.expect("a lease");
+    server.pause();
+    sleep(Duration::from_millis(5500)).await;
+    server.resume();
+    let renewed = keep_alive(server.channel(), id).await;
+    assert_eq!(renewed.expect("an answer"), ttl);
 }

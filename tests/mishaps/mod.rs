@@ -10,8 +10,10 @@ mod log_lines;
 mod majority;
 mod refusals;
 mod snapshot;
+mod stalled_disk;
 mod streams;
 mod timeouts;
+mod volumes;
 
 use std::time::Duration;
 

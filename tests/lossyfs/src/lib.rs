@@ -75,10 +75,16 @@ impl LossyFs {
         self.disk.lock().fail(fault);
     }
 
-    /// Delays every sync from now on. Other operations are not delayed, even during a sync.
+    /// Delays every sync, also those that wait already. Other operations are not delayed, even during a sync.
     pub fn slow_syncs(&self, delay: Duration) {
         self.sync_millis
             .store(delay.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// Lets syncs hang until the next [`slow_syncs`](Self::slow_syncs). They end by themselves after a test's longest wait,
+    /// because a process cannot be killed during a sync.
+    pub fn hang_syncs(&self) {
+        self.slow_syncs(Duration::from_secs(100));
     }
 
     /// Keeps all reads of the file with this inode waiting, from now until the result is dropped.

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use fuser::{
     BackgroundSession, BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem,
@@ -21,6 +21,9 @@ use crate::held_reads::Queue;
 
 /// How long the kernel may cache names and attributes. Long, because all changes go through the kernel.
 const TTL: Duration = Duration::from_secs(3600);
+
+/// How soon a sync that waits notices a new delay.
+const DELAY_STEP: Duration = Duration::from_millis(20);
 
 const BLOCK_BYTES: u32 = 4096;
 
@@ -52,13 +55,16 @@ struct Lossy {
 
 impl Lossy {
     fn sync(&self, ino: INodeNo, reply: ReplyEmpty) {
-        let delay = Duration::from_millis(self.sync_millis.load(Ordering::Relaxed));
-        if delay.is_zero() {
+        let (sync_millis, began) = (Arc::clone(&self.sync_millis), Instant::now());
+        let delay = move || Duration::from_millis(sync_millis.load(Ordering::Relaxed));
+        if delay().is_zero() {
             return reply_empty(reply, self.disk.lock().sync(ino.0));
         }
         let disk = Arc::clone(&self.disk);
         thread::spawn(move || {
-            thread::sleep(delay);
+            while let Some(left) = delay().checked_sub(began.elapsed()) {
+                thread::sleep(left.min(DELAY_STEP));
+            }
             reply_empty(reply, disk.lock().sync(ino.0));
         });
     }

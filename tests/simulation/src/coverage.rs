@@ -67,6 +67,14 @@ coverage! {
     disks_failed,
     /// Log disks that were full for a while.
     disks_full,
+    /// Log disks whose syncs took seconds for a while.
+    disks_stalled,
+    /// Leaders that were replaced while their disks hung or were very slow.
+    sick_leaders_replaced,
+    /// Clusters that served under one leader while all their disks were slow.
+    all_disks_slow,
+    /// Members that stopped because they ran on an older copy of their data.
+    older_copies_stopped,
     alarms_raised,
     alarms_disarmed,
     /// Defragmentations of running members.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,20 +13,24 @@ use parking_lot::Mutex;
 
 const SECTOR_BYTES: usize = 512;
 
+/// The time that a sync takes without a fault.
+pub const HEALTHY_SYNC_MS: RangeInclusive<u64> = 0..=2;
+
 /// A disk with one directory. Clones share it. It survives crashes of the member.
 #[derive(Clone)]
 pub struct Disk(Arc<Mutex<Inner>>);
 
 type Names = BTreeMap<String, usize>;
 
+#[derive(Clone)]
 struct Inner {
     names: Names,
     /// The directory after its last sync, then after each change since. A power cut leaves one of these states.
     unsynced_names: Vec<Names>,
     files: Vec<Contents>,
     random: fastrand::Rng,
-    /// The longest time that a sync takes.
-    sync_ms: u64,
+    /// The time that a sync takes.
+    sync_ms: RangeInclusive<u64>,
     /// The number of operations that succeed before one fails.
     fails_after: Option<u32>,
     failed: bool,
@@ -33,7 +38,7 @@ struct Inner {
     full: bool,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Contents {
     cached: Vec<u8>,
     durable: Vec<u8>,
@@ -49,15 +54,20 @@ impl Disk {
             unsynced_names: vec![Names::new()],
             files: Vec::new(),
             random: fastrand::Rng::with_seed(seed),
-            sync_ms: 2,
+            sync_ms: HEALTHY_SYNC_MS,
             fails_after: None,
             failed: false,
             full: false,
         })))
     }
 
-    /// Sets the longest time that a sync takes.
-    pub fn set_sync_ms(&self, sync_ms: u64) {
+    /// Another disk with the same contents.
+    pub fn copy(&self) -> Self {
+        Self(Arc::new(Mutex::new(self.0.lock().clone())))
+    }
+
+    /// Sets the time that a sync takes. A sync that has begun keeps its time.
+    pub fn set_sync_ms(&self, sync_ms: RangeInclusive<u64>) {
         self.0.lock().sync_ms = sync_ms;
     }
 
@@ -277,6 +287,6 @@ impl File for Handle {
 
     fn sync_takes(&self) -> Duration {
         let inner = &mut *self.disk.0.lock();
-        Duration::from_millis(inner.random.u64(0..=inner.sync_ms))
+        Duration::from_millis(inner.random.u64(inner.sync_ms.clone()))
     }
 }

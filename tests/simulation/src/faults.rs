@@ -1,9 +1,10 @@
-//! Chooses and times the faults of a run: crashes, network faults (`network.rs`), slow, full and failing disks. Also requests leadership
+//! Chooses and times the faults of a run: crashes, network faults (`network.rs`), slow, stalled, full and failing disks. Also requests leadership
 //! transfers and membership changes in between.
 
 use keystead_raft::MemberChange;
 use turmoil::Sim;
 
+use crate::disk::HEALTHY_SYNC_MS;
 use crate::network::Network;
 use crate::plan::{MAX_HOSTS, PORTS, Plan};
 use crate::world::{Command, World};
@@ -54,7 +55,9 @@ impl Faults {
         let now = self.world.lock().now_ms;
         self.network.update(sim, now);
         for (_, at) in self.slow_disks.extract_if(.., |(until, _)| *until <= now) {
-            self.world.lock().hosts[at].disk.set_sync_ms(2);
+            self.world.lock().hosts[at]
+                .disk
+                .set_sync_ms(HEALTHY_SYNC_MS);
         }
         for (_, at) in self.full_disks.extract_if(.., |(until, _)| *until <= now) {
             self.world.lock().hosts[at].disk.set_full(false);
@@ -69,7 +72,7 @@ impl Faults {
             return;
         }
         self.next_at = now + self.random.u64(50..700);
-        match self.random.u8(..148) {
+        match self.random.u8(..153) {
             0..18 => self.crash_one(sim, now),
             18..21 => self.crash_all(sim, now),
             21..41 => {
@@ -89,6 +92,7 @@ impl Faults {
             109..115 => self.full_disk(now),
             115..121 => self.defragment(),
             121..126 => self.crash_leader_and_next_voter(sim, now),
+            126..131 => self.stall_disk(now),
             _ => self.wants_other_members = self.plan.changes_members,
         }
     }
@@ -100,7 +104,7 @@ impl Faults {
         let mut facts = self.world.lock();
         facts.note(|| "all faults end".to_owned());
         for host in &mut facts.hosts {
-            host.disk.set_sync_ms(2);
+            host.disk.set_sync_ms(HEALTHY_SYNC_MS);
             host.disk.set_failing(None);
             host.disk.set_full(false);
             host.restart_at = host.restart_at.map(|_| 0);
@@ -148,7 +152,7 @@ impl Faults {
         }
     }
 
-    /// Lets a host's lease clock jump forward, as after a suspend.
+    /// Lets a host's lease clock jump forward, as a member sees it that was frozen.
     fn jump_clock(&mut self, now: u64) {
         let Some(at) = self.random_running_host() else {
             return;
@@ -200,8 +204,21 @@ impl Faults {
         let (sync_ms, duration) = (self.random.u64(30..800), self.random.u64(500..4_000));
         let mut facts = self.world.lock();
         facts.note(|| format!("syncs of m{at} take up to {sync_ms} ms"));
-        facts.hosts[at].disk.set_sync_ms(sync_ms);
+        facts.hosts[at].disk.set_sync_ms(0..=sync_ms);
         self.slow_disks.push((now + duration, at));
+    }
+
+    /// Lets the next syncs of a disk take so long that a leader hands over.
+    fn stall_disk(&mut self, now: u64) {
+        let Some(at) = self.random_running_host() else {
+            return;
+        };
+        let mut facts = self.world.lock();
+        facts.note(|| format!("the disk of m{at} stalls"));
+        facts.coverage.disks_stalled += 1;
+        facts.hosts[at].disk.set_sync_ms(1_200..=2_500);
+        self.slow_disks
+            .push((now + self.random.u64(200..2_000), at));
     }
 
     /// Fills the log's disk. The log can continue only in segments that it reuses.

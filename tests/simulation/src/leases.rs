@@ -2,7 +2,7 @@
 //!
 //! When a grant or renewal is answered, the TTL counts from when the client sent the request. The lease must not end before, and after
 //! its end no renewal may succeed. Time is measured on the clock of the leader that ended the lease: clocks run at different speeds
-//! and jump forward, as after a suspend.
+//! and jump forward, as after a freeze. A long jump must not count.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,6 +20,9 @@ use crate::world::{Facts, World};
 const MAX_TTL_SECS: i64 = 3;
 /// The precision of recorded times.
 const TOLERANCE_MS: u64 = 2;
+/// A jump beyond this length is a freeze, of which a lease may lose only `FREEZE_COST_MS`.
+const FREEZE_MS: u64 = 750;
+const FREEZE_COST_MS: u64 = 250;
 
 /// The clock of a host. It continues while the member is down.
 #[derive(Clone, Debug)]
@@ -49,6 +52,14 @@ impl SimulatedClock {
     fn at(&self, now_ms: u64) -> u64 {
         let jumps = self.jumps.iter().filter(|(at, _)| *at <= now_ms);
         now_ms * self.speed / 1000 + jumps.map(|(_, by)| by).sum::<u64>()
+    }
+
+    /// The most time that may count for a lease between two simulated times.
+    fn counted(&self, from_ms: u64, to_ms: u64) -> u64 {
+        let jumps = self.jumps.iter();
+        let freezes = jumps.filter(|(at, by)| from_ms < *at && *at <= to_ms && *by > FREEZE_MS);
+        let frozen: u64 = freezes.map(|(_, by)| by - FREEZE_COST_MS).sum();
+        self.at(to_ms).saturating_sub(self.at(from_ms) + frozen)
     }
 }
 
@@ -121,7 +132,7 @@ impl Facts {
             return;
         };
         let clock = &self.hosts[*by].clock;
-        let lived = clock.at(*ended).saturating_sub(clock.at(*sent));
+        let lived = clock.counted(*sent, *ended);
         if lived + TOLERANCE_MS < *ttl {
             self.violated(format!(
                 "lease {id} ended at {ended}: the clock of m{by} counts {lived} ms since the last successful renewal, the TTL is {ttl} ms"

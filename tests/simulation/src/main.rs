@@ -25,6 +25,7 @@ mod randomness;
 mod rules;
 mod run;
 mod seeds;
+mod sick_member;
 mod world;
 
 use std::process::ExitCode;

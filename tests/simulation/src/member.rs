@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_raft::simulation::{Environment, Inspector};
 use keystead_raft::{Consensus, Observer, ResponseFuture};
-use keystead_server::lease::{self, Lessor, Renewals, Revocations};
+use keystead_server::lease::{self, Lessor, Renewals, Revocations, RunningClock};
 use keystead_state::{Applied, Reader, Refusal};
 use keystead_storage::wal::EntryId;
 
@@ -39,7 +39,8 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
         (facts.plan.config(at, &host.dir), environment)
     };
     let election = config.election_timeout;
-    let clock = Arc::new(HostClock::of(&world, at));
+    let clock = Arc::new(RunningClock::new(HostClock::of(&world, at)));
+    tokio::task::spawn_local(clock.clone().tick());
     let lessor = Arc::new(Lessor::new(clock, election, None));
     let observer = Arc::new(Reporter {
         world: world.clone(),

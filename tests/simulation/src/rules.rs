@@ -18,6 +18,8 @@
 //! | no member stops without a fault, and no task panics | `run::restart_halted`, `run::step` |
 //! | after all faults: one leader, writes through every member, equal stores | `run::has_recovered` |
 //! | a majority that can talk serves while the fault lasts | [`lasting_fault`](crate::lasting_fault) |
+//! | a healthy majority serves beside a sick member, and slow disks keep their leader | [`sick_member`](crate::sick_member) |
+//! | only a member on an older copy of its data stops for that reason | `run::end_older_copies` |
 
 use std::collections::{BTreeMap, BTreeSet};
 

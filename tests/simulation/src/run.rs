@@ -1,4 +1,5 @@
-//! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must serve under a fault that lasts.
+//! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must serve beside a sick member, and
+//! under a fault that lasts.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use crate::leases::SimulatedClock;
 use crate::log_capture;
 use crate::member;
 use crate::plan::Plan;
+use crate::sick_member::SickMember;
 use crate::world::{Command, Facts, Host, World};
 
 /// The interval between two checks of the members' status.
@@ -61,19 +63,15 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
     }
     faults.heal(&mut sim);
     world.lock().load_stopped = true;
-    let deadline = plan.faults_ms + plan.recovery_ms();
-    while has_no_violation(&world) && !has_recovered(&world) {
-        step(&world, &mut sim, dirs.path());
-        request_final_writes(&world);
-        if world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
-            clear_alarms(&world);
-        }
-        if world.lock().now_ms > deadline {
-            let members = describe_members(&world);
-            world
-                .lock()
-                .violated(format!("the cluster does not recover in time: {members}"));
-        }
+    recover(&world, &mut sim, dirs.path());
+    if has_no_violation(&world) {
+        let sick_member = SickMember {
+            world: &world,
+            sim: &mut sim,
+            step: &|sim| step(&world, sim, dirs.path()),
+        };
+        sick_member.check();
+        recover(&world, &mut sim, dirs.path());
     }
     if has_no_violation(&world) {
         let fault = LastingFault::start(&world, &mut faults.network, &sim);
@@ -97,6 +95,29 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
         coverage: facts.coverage.clone(),
         violations: facts.violations.clone(),
     })
+}
+
+/// Requires that every member writes, and that all have the same data.
+fn recover(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
+    let deadline = {
+        let mut facts = world.lock();
+        for host in &mut facts.hosts {
+            (host.final_write_sent, host.final_write_done) = (false, false);
+        }
+        facts.now_ms + facts.plan.recovery_ms()
+    };
+    while has_no_violation(world) && !has_recovered(world) {
+        step(world, sim, dirs);
+        request_final_writes(world);
+        if world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
+            clear_alarms(world);
+        }
+        if world.lock().now_ms > deadline {
+            let members = describe_members(world);
+            let what = format!("the cluster does not recover in time: {members}");
+            world.lock().violated(what);
+        }
+    }
 }
 
 /// Lets the fault take effect, then requires a write and a read through the members that must serve.
@@ -171,7 +192,9 @@ fn step(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
     for panic in log_capture::take_panics() {
         world.lock().violated(format!("a task panicked: {panic}"));
     }
-    restart_halted(world, sim, now);
+    let halts = simulation::take_halts();
+    end_older_copies(world, sim, &halts);
+    restart_halted(world, sim, &halts, now);
     restart_stopped(world, sim, now);
     restart_due(world, sim, now);
     if now.is_multiple_of(STATUS_INTERVAL_MS) {
@@ -186,9 +209,30 @@ fn step(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
     }
 }
 
+/// Ends the members that halted because they run on an older copy of their data, which must be true.
+fn end_older_copies(world: &World, sim: &mut Sim<'_>, halts: &[String]) {
+    if halts.is_empty() {
+        return;
+    }
+    let hosts = world.lock().hosts.len();
+    for at in 0..hosts {
+        let reason = format!("member {:x} runs on an older copy", Plan::id(at));
+        let Some(halt) = halts.iter().find(|halt| halt.starts_with(&reason)) else {
+            continue;
+        };
+        {
+            let mut facts = world.lock();
+            match std::mem::take(&mut facts.hosts[at].has_older_copy) {
+                true => facts.coverage.older_copies_stopped += 1,
+                false => facts.violated(format!("m{at} stopped on its current data: {halt}")),
+            }
+        }
+        crash(world, sim, at, false, None);
+    }
+}
+
 /// Restarts members that halted, which would have ended a real process. Only a disk error may cause this.
-fn restart_halted(world: &World, sim: &mut Sim<'_>, now: u64) {
-    let halts = simulation::take_halts();
+fn restart_halted(world: &World, sim: &mut Sim<'_>, halts: &[String], now: u64) {
     let ended: Vec<usize> = {
         let facts = world.lock();
         let has_ended = |at: &usize| {

@@ -53,6 +53,8 @@ pub struct Host {
     pub restart_at: Option<u64>,
     /// The member was removed from the cluster and does not return.
     pub removed: bool,
+    /// The member was started on an older copy of its data, and has yet to stop because of that.
+    pub has_older_copy: bool,
     pub commands: Arc<CommandQueue>,
     /// Each member must write once after the faults have ended.
     pub final_write_sent: bool,
@@ -112,6 +114,7 @@ impl Host {
             starts: 0,
             restart_at: None,
             removed: false,
+            has_older_copy: false,
             commands: Arc::default(),
             final_write_sent: false,
             final_write_done: false,

@@ -1,0 +1,99 @@
+//! Members whose disks hang. The simulation also tests disks that are only slow.
+
+use std::time::Duration;
+
+use http::Request;
+use keystead_tests::{Cluster, Kind, Server, eventually, http};
+
+use super::{leader_among, logs, put_eventually};
+use crate::power::disk::{LossyDirectory, OnLossyDisk};
+
+/// Waits until a page has the status `code`, and returns its text.
+async fn page(server: &Server, path: &str, code: &str) -> String {
+    eventually(&format!("{code} at {path}"), async || {
+        let answer = http(server.address(), Request::get(path), "").await;
+        match answer.head().starts_with(code) {
+            true => Some(answer.text().await),
+            false => None,
+        }
+    })
+    .await
+}
+
+/// Lets the leader's disk hang, which holds either its `log` or its `store`.
+async fn leader_is_replaced(disk_name: &str) {
+    let disks: Option<Vec<_>> = (0..3).map(|_| LossyDirectory::mount()).collect();
+    let Some(disks) = disks else { return };
+    let cluster = Cluster::prepare(Kind::Keystead, 3, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    for (member, disk) in disks.iter().enumerate() {
+        let server = cluster.member(member);
+        let (lossy, ordinary) = (disk.data(), server.directory().join("ordinary"));
+        let (log, store) = match disk_name {
+            "log" => (lossy, ordinary),
+            _ => (ordinary, lossy),
+        };
+        server.set_flag("--wal-dir", &log.display().to_string());
+        server.set_flag("--data-dir", &store.display().to_string());
+        server.launch();
+    }
+    cluster.ready().await;
+    let sick = cluster.leader().await;
+    let others = [(sick + 1) % 3, (sick + 2) % 3];
+    disks[sick].disk.hang_syncs();
+    put_eventually(&cluster, others[0], "k", "meets the disk").await;
+    leader_among(&cluster, &others, sick).await;
+    for other in others {
+        put_eventually(&cluster, other, "k", "during the stall").await;
+        page(&cluster.members()[other], "/readyz", "200").await;
+    }
+
+    let server = &cluster.members()[sick];
+    logs(server, "the disk is slow or does not answer").await;
+    let reason = format!("the {disk_name} has waited");
+    for path in ["/readyz", "/health"] {
+        let text = page(server, path, "503").await;
+        assert!(text.contains(&reason), "{text}");
+    }
+    page(server, "/livez", "200").await;
+    page(server, "/health?serializable=true", "200").await;
+    let gauge = format!("keystead_disk_stalled{{disk=\"{disk_name}\"}} 1");
+    eventually("the stall in metrics and status", async || {
+        let metrics = page(server, "/metrics", "200").await;
+        let errors = cluster.status(sick).await.ok()?.errors;
+        let is_reported = metrics.contains(&gauge)
+            && metrics.contains("etcd_server_is_leader 0")
+            && errors.contains(&format!("stalled:{disk_name} "));
+        is_reported.then_some(())
+    })
+    .await;
+
+    disks[sick].disk.slow_syncs(Duration::ZERO);
+    page(server, "/readyz", "200").await;
+    put_eventually(&cluster, sick, "k", "after the stall").await;
+    cluster.assert_equal().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_log_hangs_is_replaced_and_not_ready() {
+    leader_is_replaced("log").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_store_hangs_is_replaced_and_not_ready() {
+    leader_is_replaced("store").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_member_whose_disk_hangs_is_not_ready_even_if_no_client_writes() {
+    let Some(mut member) = OnLossyDisk::prepare(&[]) else {
+        return;
+    };
+    member.server.restart().await;
+    page(&member.server, "/readyz", "200").await;
+    member.directory.disk.hang_syncs();
+    let text = page(&member.server, "/readyz", "503").await;
+    assert!(text.starts_with("[-]disk failed: the log has"), "{text}");
+    member.directory.disk.slow_syncs(Duration::ZERO);
+    page(&member.server, "/readyz", "200").await;
+}

@@ -1,0 +1,211 @@
+//! A member that is half alive, and the rules for it. Each run ends with one of these cases, in a cluster without other faults:
+//!
+//! | case | rule |
+//! |---|---|
+//! | the leader's disk hangs, or is very slow | another member leads, all others serve, and the sick one reports its disk |
+//! | all disks are slow | the leader stays and serves, and no member reports its disk |
+//! | a member starts on an older copy of its data | it stops, and all others serve |
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::{fs, io, mem};
+
+use keystead_raft::Disk::Log;
+use turmoil::Sim;
+
+use crate::disk::HEALTHY_SYNC_MS;
+use crate::faults::{ALARM_CHECK_MS, clear_alarms, crash};
+use crate::world::{Command, Facts, World};
+
+/// After this time, members have forgotten the slow syncs of earlier faults, and earlier commands have ended.
+const CALM_MS: u64 = 10_500;
+const HANGING_SYNC_MS: RangeInclusive<u64> = 3_600_000..=3_600_000;
+const SLOW_SYNC_MS: RangeInclusive<u64> = 1_200..=1_500;
+/// From the first write that meets the sick disk to the election of another leader.
+const HAND_OVER_MS: u64 = 2_000;
+/// The time for a write and a read, even on slow disks.
+const SERVICE_MS: u64 = 20_000;
+/// The time in which a member flushes an entry and tells the others.
+const REPORT_MS: u64 = 1_500;
+/// The time in which a member on an older copy must stop.
+const STOP_MS: u64 = 3_000;
+
+/// Runs one case. Every step returns `None` once a rule is violated.
+pub struct SickMember<'a, 'b> {
+    pub world: &'a World,
+    pub sim: &'a mut Sim<'b>,
+    /// Advances the run by one millisecond.
+    pub step: &'a dyn Fn(&mut Sim<'b>),
+}
+
+impl SickMember<'_, '_> {
+    /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet to recover.
+    pub fn check(mut self) -> Option<()> {
+        let seed = self.world.lock().plan.seed;
+        match seed % 4 {
+            0 => self.sick_leader(HANGING_SYNC_MS),
+            1 => self.sick_leader(SLOW_SYNC_MS),
+            2 => self.all_slow(),
+            _ => self.older_copy(seed as usize / 4),
+        }
+    }
+
+    fn sick_leader(&mut self, sync_ms: RangeInclusive<u64>) -> Option<()> {
+        let sick = self.calm_leader()?;
+        let healthy = self.others(sick);
+        self.set_sync_ms(&[sick], sync_ms);
+        self.write_through(&healthy);
+        self.require("another member leads", HAND_OVER_MS, |facts| {
+            facts.leader().is_some_and(|leader| leader != sick)
+        })?;
+        self.require_writes(&healthy)?;
+        self.require("the sick member reports its disk", SERVICE_MS, |facts| {
+            reports_disk(facts, sick)
+        })?;
+        self.world.lock().coverage.sick_leaders_replaced += 1;
+        self.set_sync_ms(&[sick], HEALTHY_SYNC_MS);
+        crash(self.world, self.sim, sick, true, Some(0));
+        Some(())
+    }
+
+    fn all_slow(&mut self) -> Option<()> {
+        let leader = self.calm_leader()?;
+        let term = |facts: &Facts| facts.member(leader).map(|(it, _)| it.status().term);
+        let (members, before) = {
+            let facts = self.world.lock();
+            (facts.members(), term(&facts))
+        };
+        self.set_sync_ms(&members, SLOW_SYNC_MS);
+        for _ in 0..3 {
+            self.write_through(&[leader]);
+            self.require("slow disks serve under one leader", SERVICE_MS, |facts| {
+                facts.hosts[leader].final_write_done
+                    && term(facts) == before
+                    && !members.iter().any(|at| reports_disk(facts, *at))
+            })?;
+        }
+        self.world.lock().coverage.all_disks_slow += 1;
+        self.set_sync_ms(&members, HEALTHY_SYNC_MS);
+        Some(())
+    }
+
+    fn older_copy(&mut self, nth: usize) -> Option<()> {
+        self.calm_leader()?;
+        let members = self.world.lock().members();
+        let at = members[nth % members.len()];
+        crash(self.world, self.sim, at, false, Some(0));
+        let (mut disk, mut dir) = {
+            let host = &self.world.lock().hosts[at];
+            let dir = host.dir.with_extension("copy");
+            copy_dir(&host.dir, &dir).expect("the run's directory has room for a copy");
+            (host.disk.copy(), dir)
+        };
+        self.require("it starts", SERVICE_MS, |facts| facts.member(at).is_some())?;
+        self.write_through(&[at]);
+        self.require_writes(&[at])?;
+        self.wait(REPORT_MS)?;
+        crash(self.world, self.sim, at, false, None);
+        // If the member led, its successor has never heard from it as a follower.
+        let others = self.others(at);
+        self.write_through(&others);
+        self.require_writes(&others)?;
+        let durable = mem::take(&mut self.world.lock().hosts[at].durable);
+        let mut swap = |facts: &mut Facts| {
+            facts.note(|| format!("the volume of m{at} is exchanged"));
+            let host = &mut facts.hosts[at];
+            mem::swap(&mut host.disk, &mut disk);
+            mem::swap(&mut host.dir, &mut dir);
+            host.restart_at = Some(0);
+        };
+        swap(&mut self.world.lock());
+        self.world.lock().hosts[at].has_older_copy = true;
+        self.require("the member on an older copy stops", STOP_MS, |facts| {
+            !facts.hosts[at].has_older_copy
+        })?;
+        self.write_through(&others);
+        self.require_writes(&others)?;
+        let mut facts = self.world.lock();
+        swap(&mut facts);
+        facts.hosts[at].durable = durable;
+        Some(())
+    }
+
+    fn calm_leader(&mut self) -> Option<usize> {
+        self.wait(CALM_MS)?;
+        self.require("a member leads", SERVICE_MS, |it| it.leader().is_some())?;
+        self.world.lock().leader()
+    }
+
+    /// The running members but `at`.
+    fn others(&self, at: usize) -> Vec<usize> {
+        let mut up = self.world.lock().up();
+        up.retain(|other| *other != at);
+        up
+    }
+
+    fn set_sync_ms(&self, hosts: &[usize], sync_ms: RangeInclusive<u64>) {
+        let mut facts = self.world.lock();
+        facts.note(|| format!("syncs of {hosts:?} take {sync_ms:?} ms"));
+        for at in hosts {
+            facts.hosts[*at].disk.set_sync_ms(sync_ms.clone());
+        }
+    }
+
+    fn write_through(&self, hosts: &[usize]) {
+        let mut facts = self.world.lock();
+        for at in hosts {
+            facts.hosts[*at].final_write_done = false;
+            facts.send(*at, Command::Write);
+        }
+    }
+
+    fn require_writes(&mut self, hosts: &[usize]) -> Option<()> {
+        self.require("the healthy members serve", SERVICE_MS, |facts| {
+            hosts.iter().all(|at| facts.hosts[*at].final_write_done)
+        })
+    }
+
+    fn wait(&mut self, duration_ms: u64) -> Option<()> {
+        let until = self.world.lock().now_ms + duration_ms;
+        self.require("time passes", duration_ms, |facts| facts.now_ms >= until)
+    }
+
+    /// Runs until `holds`. It is a violation if that takes longer than `limit_ms`.
+    fn require(&mut self, what: &str, limit_ms: u64, holds: impl Fn(&Facts) -> bool) -> Option<()> {
+        let deadline = self.world.lock().now_ms + limit_ms;
+        loop {
+            (self.step)(self.sim);
+            if self.world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
+                clear_alarms(self.world);
+            }
+            let mut facts = self.world.lock();
+            if facts.now_ms > deadline {
+                facts.violated(format!("this is not so after {limit_ms} ms: {what}"));
+            }
+            if !facts.violations.is_empty() {
+                return None;
+            }
+            if holds(&facts) {
+                return Some(());
+            }
+        }
+    }
+}
+
+fn reports_disk(facts: &Facts, at: usize) -> bool {
+    let member = facts.member(at);
+    member.is_some_and(|(consensus, _)| consensus.disk_trouble(Log).is_some())
+}
+
+fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        match entry.file_type()?.is_dir() {
+            true => copy_dir(&entry.path(), &target)?,
+            false => drop(fs::copy(entry.path(), target)?),
+        }
+    }
+    Ok(())
+}
