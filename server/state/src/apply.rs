@@ -142,7 +142,7 @@ impl State {
         let estimate = CostEstimate {
             writer: &self.writer,
             lessor: &self.shared.lessor,
-            auth_enabled: self.shared.auth.enabled(),
+            auth: &self.shared.auth,
         };
         estimate.keys(requests)
     }

@@ -8,17 +8,16 @@ use keystead_mvcc::Writer;
 use keystead_proto::etcdserverpb::request_op::Request as Operation;
 use keystead_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
 
+use crate::auth::CurrentAuth;
 use crate::lease::Lessor;
 use crate::range;
-use crate::request::{Request, Requests};
+use crate::request::{Command, Request, Requester, Requests};
 
 /// The sources of the counts.
 pub(crate) struct CostEstimate<'a> {
     pub(crate) writer: &'a Writer,
     pub(crate) lessor: &'a Lessor,
-    /// Whether authentication is enabled. If so, a put with a lease checks the caller's permission for every key of
-    /// that lease.
-    pub(crate) auth_enabled: bool,
+    pub(crate) auth: &'a CurrentAuth,
 }
 
 impl CostEstimate<'_> {
@@ -27,18 +26,19 @@ impl CostEstimate<'_> {
         sum(requests
             .commands
             .iter()
-            .map(|command| self.request(&command.request)))
+            .map(|command| self.command(command)))
     }
 
-    fn request(&self, request: &Request) -> u64 {
-        match request {
-            Request::Put(put) => self.attached(put.lease),
+    fn command(&self, command: &Command) -> u64 {
+        let requester = &command.requester;
+        match &command.request {
+            Request::Put(put) => self.checked(put.lease, requester),
             Request::DeleteRange(delete) => self.within(&delete.key, &delete.range_end),
             Request::LeaseRevoke(revoke) => self.lessor.key_count(revoke.id),
             Request::LeaseCheckpoint(request) => request.checkpoints.len() as u64,
-            Request::Txn(txn) => self.txn(txn),
+            Request::Txn(txn) => self.txn(txn, requester),
             Request::Follow(follow) => {
-                let keys = follow.commands.iter().map(|it| self.request(&it.request));
+                let keys = follow.commands.iter().map(|it| self.command(it));
                 sum(keys).saturating_add(follow.commands.len() as u64)
             }
             Request::Copy(copied) => copied.cost(self.lessor),
@@ -56,11 +56,14 @@ impl CostEstimate<'_> {
         }
     }
 
-    fn attached(&self, lease: i64) -> u64 {
-        if self.auth_enabled && lease != 0 {
-            self.lessor.key_count(lease)
-        } else {
-            0
+    /// The keys of a lease that the permission check of a put visits.
+    fn checked(&self, lease: i64, requester: &Requester) -> u64 {
+        match requester {
+            Requester::Client { user, .. } if lease != 0 && self.auth.enabled() => {
+                let ranges = self.auth.load_auth().writable_ranges(user);
+                self.lessor.key_count(lease).min(ranges)
+            }
+            Requester::Client { .. } | Requester::Member => 0,
         }
     }
 
@@ -73,23 +76,23 @@ impl CostEstimate<'_> {
     }
 
     /// It is not known yet which branch will run, so the larger one counts.
-    fn txn(&self, txn: &TxnRequest) -> u64 {
+    fn txn(&self, txn: &TxnRequest, requester: &Requester) -> u64 {
         let compared = txn
             .compare
             .iter()
             .map(|compare| self.within(&compare.key, &compare.range_end));
-        let branch = |ops: &[RequestOp]| sum(ops.iter().map(|op| self.op(op)));
+        let branch = |ops: &[RequestOp]| sum(ops.iter().map(|op| self.op(op, requester)));
         sum(compared).saturating_add(branch(&txn.success).max(branch(&txn.failure)))
     }
 
-    fn op(&self, op: &RequestOp) -> u64 {
+    fn op(&self, op: &RequestOp, requester: &Requester) -> u64 {
         match &op.request {
             Some(Operation::RequestRange(range)) => self.range(range),
-            Some(Operation::RequestPut(put)) => self.attached(put.lease),
+            Some(Operation::RequestPut(put)) => self.checked(put.lease, requester),
             Some(Operation::RequestDeleteRange(delete)) => {
                 self.within(&delete.key, &delete.range_end)
             }
-            Some(Operation::RequestTxn(txn)) => self.txn(txn),
+            Some(Operation::RequestTxn(txn)) => self.txn(txn, requester),
             None => 0,
         }
     }

@@ -142,6 +142,14 @@ impl Lessor {
             .collect()
     }
 
+    /// The first key of a lease that is not below `from`.
+    pub(crate) fn first_key_from(&self, id: i64, from: &[u8]) -> Option<Bytes> {
+        let leases = self.0.read();
+        let later = (Bound::Included(from), Bound::Unbounded);
+        let key = leases.get(&id)?.keys.range::<[u8], _>(later).next()?;
+        Some(Bytes::copy_from_slice(key))
+    }
+
     /// The number of keys of a lease.
     pub(crate) fn key_count(&self, id: i64) -> u64 {
         let leases = self.0.read();

@@ -5,11 +5,12 @@
 
 use std::cell::Cell;
 
-use bytes::Bytes;
 use keystead_proto::etcdserverpb::request_op::Request;
 use keystead_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 
+use super::grants::Grants;
 use super::policy::{Auth, Caller};
+use super::ranges::Ranges;
 use crate::Refusal;
 use crate::lease::Lessor;
 
@@ -62,7 +63,7 @@ impl Authorizer<'_> {
     /// applier refuses it.
     pub(crate) fn lease_write(&self, id: i64) -> Result<(), Refusal> {
         if id != self.writable.get() {
-            self.each_key(id, |key| self.write(key, b""))?;
+            self.all_keys(id, Grants::writable)?;
             self.writable.set(id);
         }
         Ok(())
@@ -70,7 +71,7 @@ impl Authorizer<'_> {
 
     /// Listing the keys of a lease needs read permission on all of them.
     pub(crate) fn lease_read(&self, id: i64) -> Result<(), Refusal> {
-        self.each_key(id, |key| self.read(key, b""))
+        self.all_keys(id, Grants::readable)
     }
 
     pub(crate) fn admin(&self) -> Result<(), Refusal> {
@@ -93,21 +94,28 @@ impl Authorizer<'_> {
         self.auth.permit_write(self.caller, key, end)
     }
 
-    /// Checks each key of a lease. As in etcd, a caller with the role root always passes, and a lease without keys is
-    /// open to every caller.
-    fn each_key(
-        &self,
-        id: i64,
-        permit: impl Fn(&Bytes) -> Result<(), Refusal>,
-    ) -> Result<(), Refusal> {
+    /// Checks that all keys of a lease are in the caller's `ranges`. As in etcd, a caller with the role root always
+    /// passes, and a lease without keys is open to every caller.
+    ///
+    /// A permitted key proves all keys up to the end of its range, so the cost does not grow with the lease.
+    fn all_keys(&self, id: i64, ranges: fn(&Grants) -> &Ranges) -> Result<(), Refusal> {
         if id == 0 || self.admin().is_ok() {
             return Ok(());
         }
-        let mut keys = self.lessor.keys_after(id, None);
-        while let Some(last) = keys.last() {
-            keys.iter().try_for_each(&permit)?;
-            keys = self.lessor.keys_after(id, Some(last));
-        }
-        Ok(())
+        let Some(mut key) = self.lessor.first_key_from(id, b"") else {
+            return Ok(());
+        };
+        self.auth.permit(self.caller, |grants| {
+            while let Some(gap) = ranges(grants).next_gap(&key) {
+                if gap == key {
+                    return false;
+                }
+                match self.lessor.first_key_from(id, gap) {
+                    Some(next) => key = next,
+                    None => break,
+                }
+            }
+            true
+        })
     }
 }

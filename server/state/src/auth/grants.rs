@@ -40,6 +40,16 @@ impl Grants {
         self.root
     }
 
+    /// The keys that the user may read, apart from the role root.
+    pub(super) fn readable(&self) -> &Ranges {
+        &self.read
+    }
+
+    /// The keys that the user may write, apart from the role root.
+    pub(super) fn writable(&self) -> &Ranges {
+        &self.write
+    }
+
     pub(super) fn read(&self, key: &[u8], end: &[u8]) -> bool {
         self.root || self.read.cover(key, end)
     }

@@ -171,7 +171,14 @@ impl Auth {
         })
     }
 
-    fn permit(
+    /// The number of separate ranges that a user may write. The check of a lease's keys takes a step for each at most.
+    pub(crate) fn writable_ranges(&self, user: &str) -> u64 {
+        let user = self.users.get(user);
+        user.map_or(0, |user| user.grants.writable().count() as u64)
+    }
+
+    /// Refuses a caller whose permissions `permits` rejects, with the errors of [`Auth::permit_read`].
+    pub(super) fn permit(
         &self,
         caller: Caller<'_>,
         permits: impl FnOnce(&Grants) -> bool,

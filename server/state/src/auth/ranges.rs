@@ -49,9 +49,29 @@ impl Ranges {
     /// Whether these ranges include every key of a range. A range whose end is not after its first key is empty, and
     /// counts as that key alone. etcd also refuses some of those because of their end.
     pub(super) fn cover(&self, key: &[u8], end: &[u8]) -> bool {
+        self.end_around(key)
+            .is_some_and(|own| end.is_empty() || own.reaches(end))
+    }
+
+    /// The first key from `key` on that these ranges do not include. `None` if they include all.
+    pub(super) fn next_gap<'a>(&'a self, key: &'a [u8]) -> Option<&'a [u8]> {
+        match self.end_around(key) {
+            None => Some(key),
+            Some(End::Before(end)) => Some(end),
+            Some(End::Open) => None,
+        }
+    }
+
+    /// The number of ranges.
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The end of the range that includes `key`.
+    fn end_around(&self, key: &[u8]) -> Option<&End> {
         let behind = self.0.partition_point(|range| &range.start[..] <= key);
         let last = behind.checked_sub(1).map(|at| &self.0[at].end);
-        last.is_some_and(|last| last.is_behind(key) && (end.is_empty() || last.reaches(end)))
+        last.filter(|last| last.is_behind(key))
     }
 }
 

@@ -275,6 +275,37 @@ fn permitted(permissions: &[Permission], right: Type, key: &str, end: &str) -> b
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
+    /// etcd checks the keys one by one. Every member must reach its answer, because the applier acts on it.
+    #[test]
+    fn a_lease_is_permitted_if_and_only_if_each_of_its_keys_is(
+        permissions in vec(a_permission(), 0..6),
+        leases in vec(vec(key(), 0..5), 1..12),
+    ) {
+        let mut records = vec![user_add("root"), grant_role("root", "root")];
+        records.extend([user_add("u"), role_add("r"), grant_role("u", "r")]);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        for it in &permissions {
+            records.push(grant_permission("r", it.perm_type(), &text(&it.key), &text(&it.range_end)));
+        }
+        records.push(enable());
+        let mut machine = Machine::new();
+        machine.entry(&records);
+        let auth = machine.reader.auth();
+        for (id, keys) in (1..).zip(leases) {
+            let puts = keys.iter().map(|key| put_leased(key, "v", id));
+            let records: Vec<_> = [grant(id, 10)].into_iter().chain(puts).map(by_member).collect();
+            machine.entry(&records);
+            let now = auth.revision();
+            for (user, auth_revision) in [("u", now), ("u", 1), ("unknown", now), ("", 0)] {
+                let caller = Caller { user, auth_revision };
+                let read = keys.iter().try_for_each(|key| auth.permit_read(caller, key.as_bytes(), b""));
+                let write = keys.iter().try_for_each(|key| auth.permit_write(caller, key.as_bytes(), b""));
+                prop_assert_eq!(machine.reader.permit_lease_read(caller, id), read, "{:?}", keys);
+                prop_assert_eq!(machine.reader.permit_lease_write(caller, id), write, "{:?}", keys);
+            }
+        }
+    }
+
     #[test]
     fn a_range_is_permitted_if_and_only_if_each_of_its_keys_is(
         roles in vec(vec(a_permission(), 0..4), 1..4),

@@ -77,16 +77,18 @@ fn the_number_of_keys_that_an_entry_visits_is_estimated() {
 }
 
 #[test]
-fn with_authentication_a_put_with_a_lease_visits_all_keys_of_the_lease() {
+fn with_authentication_a_put_with_a_lease_visits_one_key_for_each_range_of_its_user() {
     let mut machine = machine_with_auth();
     machine.entry(&[by("", 0, grant(7, 10))]);
     let root = |key| by("root", 11, put_leased(key, "v", 7));
     machine.entry(&[root("a"), root("b"), root("c")]);
-    let put = put_leased("d", "v", 7);
+    // This user may write two ranges.
+    let put = by("ann", 11, put_leased("d", "v", 7));
     let nested = if_then_else([], [], [op(leased_of("d", 7))]);
     let within = txn(&if_then_else([], [op(leased_of("e", 7)), op(nested)], []));
+    let within = by("ann", 11, within);
     let requests = Requests::read(&[put, within]).expect("sound");
-    assert_eq!(machine.state.estimate_keys(&requests), 9);
+    assert_eq!(machine.state.estimate_keys(&requests), 6);
     machine.script([(by("root", 11, disable()), "@4")]);
     assert_eq!(machine.state.estimate_keys(&requests), 0);
 }
