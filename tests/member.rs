@@ -16,7 +16,7 @@
 //! - `power`: power cuts, disk errors and damaged files.
 //! - `replication`: continuous backups and standbys.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
-//! - `space`: a full disk, and automatic defragmentation.
+//! - `space`: a full disk, automatic defragmentation, and slow readers.
 //! - `tls`: servers with certificates.
 //! - `upgrade`: members of older and newer releases.
 

@@ -31,6 +31,10 @@ pub enum Failpoint {
     PurgeTooFar,
     /// A row is served although its checksum is wrong.
     SkipRowChecksum,
+    /// The copy of a store is removed after a failed switch, although `CURRENT` may name it.
+    RemoveNamedCopy,
+    /// A stalled export keeps the store's freed pages from being reused without a bound.
+    KeepStalledRead,
     /// A watcher that has just caught up misses the next revision.
     LoseHandoverEvent,
     /// A progress notification names a revision whose events were not sent to all watchers of the stream.
@@ -111,7 +115,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 46] = [
+    pub const ALL: [Failpoint; 48] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -120,6 +124,8 @@ impl Failpoint {
         Failpoint::SeparateAppliedId,
         Failpoint::PurgeTooFar,
         Failpoint::SkipRowChecksum,
+        Failpoint::RemoveNamedCopy,
+        Failpoint::KeepStalledRead,
         Failpoint::LoseHandoverEvent,
         Failpoint::ProgressTooEarly,
         Failpoint::KeepStalledClient,
@@ -171,6 +177,8 @@ impl Failpoint {
             Failpoint::SeparateAppliedId => "separate_applied_id",
             Failpoint::PurgeTooFar => "purge_too_far",
             Failpoint::SkipRowChecksum => "skip_row_checksum",
+            Failpoint::RemoveNamedCopy => "remove_named_copy",
+            Failpoint::KeepStalledRead => "keep_stalled_read",
             Failpoint::LoseHandoverEvent => "lose_handover_event",
             Failpoint::ProgressTooEarly => "progress_too_early",
             Failpoint::KeepStalledClient => "keep_stalled_client",

@@ -32,6 +32,11 @@ impl GrpcStatus {
         Code::Unimplemented,
         "RangeStream does not support revision filters",
     );
+    /// The client of a snapshot has stopped reading, and another one needs its turn.
+    pub const SNAPSHOT_STALLED: Self = Self::of(
+        Code::ResourceExhausted,
+        "etcdserver: the snapshot was ended, because its client stopped reading and other snapshots were waiting",
+    );
     /// bcrypt accepts no longer password.
     pub const PASSWORD_TOO_LONG: Self =
         Self::of(Code::Unknown, "bcrypt: password length exceeds 72 bytes");

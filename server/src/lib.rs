@@ -45,6 +45,7 @@ pub mod standby;
 mod task;
 #[cfg(test)]
 mod testing;
+mod turns;
 pub mod watch;
 
 pub use config::{Config, REPORTED_VERSION};

@@ -24,6 +24,7 @@ use crate::header::Headers;
 use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
 use crate::readers::Readers;
+use crate::turns::Turns;
 use crate::watch::SharedEvents;
 
 /// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this
@@ -46,6 +47,10 @@ pub struct LocalMember {
     pub(crate) budget: Budget,
     /// The large events that the watchers of all shards share.
     pub(crate) shared_events: SharedEvents,
+    /// Limits the hashes that clients ask for.
+    pub(crate) hash_turns: Turns,
+    /// Limits the snapshots that clients ask for.
+    pub(crate) snapshot_turns: Turns,
     /// Verifies the tokens of clients.
     pub(crate) tokens: Arc<Tokens>,
     /// The counters of the server.

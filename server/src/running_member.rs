@@ -36,6 +36,7 @@ use crate::readers::Readers;
 use crate::service::{Services, rpcs};
 use crate::snapshot::{RestoreError, adopt};
 use crate::standby::Standby;
+use crate::turns::Turns;
 use crate::watch::{HubQueue, Publisher, SharedEvents};
 use crate::{compactor, corruption, member_attributes, open_files};
 
@@ -231,6 +232,8 @@ impl RunningMember {
             budget,
             consensus: consensus.clone(),
             was_current: AtomicBool::new(false),
+            hash_turns: Turns::for_hashes(),
+            snapshot_turns: Turns::for_snapshots(),
             stopping,
         });
         let standby = Standby::new(&member, lessor.clone())?;

@@ -32,6 +32,7 @@ const READS_PER_REMOVAL: usize = 16;
 /// log waits for that. Ten thousand rows that lie close together use fewer pages.
 const STEP_PAGES_MAX: usize = 2048;
 const ROWS_PER_PAGE: i64 = 16;
+const PAGE_BYTES: u64 = 4096;
 
 /// Once removals wait for the disk, the pages of this many are read together.
 const REMOVALS_AHEAD: usize = 64;
@@ -46,8 +47,8 @@ pub struct CompactStep {
     pub deleted: u64,
     /// Physical compaction has reached the durable compaction revision.
     pub done: bool,
-    /// Nothing was removed, because an export still needs the rows or the index checkpoint is not in place yet. Flush,
-    /// then try again later.
+    /// Nothing was removed, because a defragmentation copies the rows or the index checkpoint is not in place yet.
+    /// Flush, then try again later.
     pub blocked: bool,
 }
 
@@ -81,7 +82,6 @@ impl Flusher {
             done: false,
             blocked: true,
         };
-        self.break_lagging_pins(target)?;
         if !self.hash_before_removal()? {
             return Ok(CompactStep {
                 deleted: 0,
@@ -89,10 +89,9 @@ impl Flusher {
                 blocked: false,
             });
         }
-        let compaction_pins = self.shared.compaction_pins.clone();
-        let Some(_removing) = compaction_pins.lock_removal() else {
+        if self.copying.strong_count() > 0 {
             return Ok(blocked);
-        };
+        }
         if !self.checkpoint_covers(target)? {
             return Ok(CompactStep {
                 blocked: !self.is_checkpointing(),
@@ -150,18 +149,6 @@ impl Flusher {
         if let Some(hashing) = self.hashing.take() {
             hashing.keep(&self.shared.kept_hashes);
         }
-    }
-
-    /// Breaks the pins once too many revisions wait for compaction. A larger store takes longer to export, so the bound
-    /// grows with it. Otherwise every compaction could end the transfer to a new member.
-    fn break_lagging_pins(&self, target: i64) -> Result<(), FlushError> {
-        let backlog = target - self.durable.physically_compacted;
-        if backlog > self.shared.options.compaction_backlog_revisions
-            && backlog.unsigned_abs() > self.env().snapshot()?.rows()? / 2
-        {
-            self.shared.compaction_pins.break_all();
-        }
-        Ok(())
     }
 
     fn find_superseded(&self, target: i64) -> Result<Step, FlushError> {
@@ -240,7 +227,9 @@ impl Flusher {
             durable.compaction_cursor = Revision::new(target, 0);
         }
         txn.commit(&durable)?;
-        self.set_durable(durable);
+        let bytes = step.pages.len() as u64 * PAGE_BYTES;
+        self.shared.long_reads.count_commit(bytes);
+        self.durable = durable;
         self.update_sizes(&env)?;
         Ok(deleted)
     }

@@ -4,7 +4,7 @@
 //! would keep these pages as they are.
 //!
 //! ```text
-//! begin     pins physical compaction, so that no row is removed during the copy
+//! begin     stops physical compaction, so that no row is removed during the copy
 //! copy      runs on any thread; flushes continue into the old environment, and most of their rows are copied too
 //! finish    writes the rows flushed since, and all tables, then switches `CURRENT` and the readers
 //! ```
@@ -12,7 +12,6 @@
 
 use std::sync::Arc;
 
-use crate::compaction_pin::CompactionPin;
 use crate::counters::AtomicCounters;
 use crate::durable_state::DurableState;
 use crate::env::{self, EnvNumber, Environment};
@@ -31,7 +30,8 @@ pub struct Defragment {
     number: EnvNumber,
     options: crate::Options,
     dir: std::path::PathBuf,
-    pin: CompactionPin,
+    /// Physical compaction waits while this lives.
+    copying: Arc<()>,
 }
 
 /// A finished copy. [`Flusher::finish_defragment`] puts it in place of the environment; dropping it removes its files.
@@ -39,7 +39,8 @@ pub struct Copied {
     env: Arc<Environment>,
     /// The first row that the copy may lack.
     next: Revision,
-    pin: CompactionPin,
+    source: EnvNumber,
+    _copying: Arc<()>,
 }
 
 /// The size of the data file before and after.
@@ -64,8 +65,10 @@ impl Flusher {
     /// Begins a defragmentation. Run [`copy`](Defragment::copy) on another thread while this one continues to flush,
     /// then call [`finish_defragment`](Self::finish_defragment).
     pub fn begin_defragment(&mut self) -> Defragment {
+        let copying = self.copying.upgrade().unwrap_or_default();
+        self.copying = Arc::downgrade(&copying);
         Defragment {
-            pin: self.shared.compaction_pins.pin(),
+            copying,
             source: self.env(),
             number: self.next_env(),
             options: self.shared.options.clone(),
@@ -76,19 +79,16 @@ impl Flusher {
     /// Adds to the copy what was flushed since, and puts it in place of the environment.
     ///
     /// # Errors
-    /// [`FlushError::Overtaken`] when physical compaction removed rows during the copy: try again. Otherwise every
-    /// kind. The old environment is still in place.
+    /// Every kind. After all but [`FlushError::Storage`] the old environment is still in place.
     pub fn finish_defragment(&mut self, copied: Copied) -> Result<Defragmented, FlushError> {
-        let Copied { env, next, pin } = copied;
-        // Only this thread breaks pins.
-        if pin.is_broken() {
+        let (old, env) = (self.env(), copied.env);
+        if old.number() != copied.source {
             return Err(FlushError::Overtaken);
         }
-        let old = self.env();
-        let before_bytes = old.sizes()?.0;
-        self.catch_up(&old, &env, next)?;
-        store_dir::write(&self.shared.dir, env.number())?;
-        env.keep();
+        let before_bytes = old.file_bytes();
+        self.catch_up(&old, &env, copied.next)
+            .map_err(FlushError::in_copy)?;
+        store_dir::switch(&self.shared.dir, old.number(), &env)?;
         self.shared.state.write().env = env.clone();
         AtomicCounters::add(&self.shared.counters.damaged_reads, old.damaged_reads());
         old.retire();
@@ -157,8 +157,8 @@ impl Defragment {
     /// Makes the copy. This may take minutes, and may run on any thread.
     ///
     /// # Errors
-    /// [`FlushError::Overtaken`], [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Storage`]. The partial
-    /// copy is removed.
+    /// [`FlushError::Overtaken`], [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Abandoned`]. The
+    /// partial copy is removed.
     pub fn copy(self) -> Result<Copied, FlushError> {
         self.copy_while(|| true)
     }
@@ -168,7 +168,7 @@ impl Defragment {
     /// # Errors
     /// Also [`FlushError::Cancelled`] when `is_wanted` returned false.
     pub fn copy_while(self, is_wanted: impl Fn() -> bool) -> Result<Copied, FlushError> {
-        let check = || match (self.pin.is_broken(), is_wanted()) {
+        let check = || match (self.source.is_retired(), is_wanted()) {
             (true, _) => Err(FlushError::Overtaken),
             (_, false) => Err(FlushError::Cancelled),
             _ => Ok(()),
@@ -179,16 +179,14 @@ impl Defragment {
                 Ok(Copied {
                     env,
                     next,
-                    pin: self.pin,
+                    source: self.source.number(),
+                    _copying: self.copying,
                 })
             }
             Err(error) => {
-                drop(self.pin);
-                let dir = self.dir.join(self.number.name());
-                while !env::free_space(&dir) {}
-                // If this fails, the next start removes the directory.
-                let _ = std::fs::remove_dir_all(&dir);
-                Err(error)
+                drop(self.copying);
+                env::remove(&self.dir, self.number);
+                Err(FlushError::in_copy(error))
             }
         }
     }

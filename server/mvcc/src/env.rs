@@ -140,7 +140,13 @@ impl Environment {
         //
         // SAFETY: NO_READ_AHEAD weakens none of LMDB's guarantees. Only this process opens the file, because the caller
         // holds the lock of the data directory, and heed refuses a second handle.
-        let env = unsafe { open.flags(EnvFlags::NO_READ_AHEAD).open(&dir)? };
+        let env = unsafe { open.flags(EnvFlags::NO_READ_AHEAD).open(&dir) };
+        let env = env.map_err(|error| match error {
+            heed::Error::Io(error) if error.kind() == io::ErrorKind::OutOfMemory => {
+                StorageError::AddressSpace(options.map_bytes)
+            }
+            other => other.into(),
+        })?;
         let txn = env.write_txn()?;
         let (history, tables, meta, catalog) = env
             .create_databases_and_commit(txn, |opener, txn| {
@@ -230,7 +236,12 @@ impl Environment {
         self.retired.store(true, Ordering::Release);
     }
 
-    /// Keeps the directory, because `CURRENT` names it.
+    /// Whether the environment is not the store's, or no longer.
+    pub(crate) fn is_retired(&self) -> bool {
+        self.retired.load(Ordering::Acquire)
+    }
+
+    /// Keeps the directory, because `CURRENT` may name it.
     pub(crate) fn keep(&self) {
         self.retired.store(false, Ordering::Release);
     }
@@ -261,6 +272,11 @@ impl Environment {
         })
     }
 
+    /// The size of the data file; 0 if the system does not tell it.
+    pub(crate) fn file_bytes(&self) -> u64 {
+        self.file.metadata().map_or(0, |file| file.len())
+    }
+
     /// The size of the data file and of its used pages, in bytes.
     pub(crate) fn sizes(self: &Arc<Self>) -> Result<(u64, u64), StorageError> {
         let txn = self.env.read_txn()?;
@@ -274,8 +290,16 @@ impl Environment {
     }
 }
 
+/// Removes an environment that is not open and that `CURRENT` does not name.
+pub(crate) fn remove(store_dir: &Path, number: EnvNumber) {
+    let dir = store_dir.join(number.name());
+    while !free_space(&dir) {}
+    // If this fails, the next start removes the directory.
+    let _ = fs::remove_dir_all(&dir);
+}
+
 /// Frees part of the data file in `dir`. Returns true when the rest may be removed at once.
-pub(crate) fn free_space(dir: &Path) -> bool {
+fn free_space(dir: &Path) -> bool {
     let file = File::options().write(true).open(dir.join(DATA_FILE));
     // A file that can't be truncated is removed at once.
     file.and_then(|file| pacing::truncate(&file))
@@ -289,7 +313,7 @@ fn table_checksum(key: &[u8], value: &[u8]) -> u32 {
 
 impl Drop for Environment {
     fn drop(&mut self) {
-        if self.retired.load(Ordering::Acquire) {
+        if self.is_retired() {
             // If this fails, the next start removes the directory.
             let _ = fs::remove_dir_all(&self.dir);
         }
@@ -301,8 +325,8 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), StorageError> {
     Ok(platform::sync_dir(dir)?)
 }
 
-/// A read transaction. It keeps its environment open. It must be short: LMDB cannot reuse pages that the transaction
-/// may still read.
+/// A read transaction. It keeps its environment open. It must be short, or a [long read](crate::long_read): LMDB
+/// cannot reuse pages that the transaction may still read.
 pub(crate) struct Snapshot {
     txn: RoTxn<'static, WithoutTls>,
     env: Arc<Environment>,

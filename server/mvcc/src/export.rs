@@ -1,16 +1,12 @@
 //! Exports everything that is durable, as one consistent snapshot: for a follower, and for `Maintenance.Snapshot`.
 //!
-//! An export contains the state of the last flush. The small tables are copied when it begins. Rows never change, so
-//! they are read in revision order in several short transactions; until the export ends, physical compaction removes
-//! none of them.
-
-use std::sync::Arc;
+//! An export contains the state of the last flush. The small tables are copied when it begins, and the rows are read in
+//! revision order in one [long read](crate::long_read).
 
 use bytes::Bytes;
 
-use crate::compaction_pin::CompactionPin;
 use crate::durable_state::DurableState;
-use crate::shared::Shared;
+use crate::long_read::LongRead;
 use crate::{ReadError, Revision, Row, StorageError, Store, Table};
 
 /// The state that an export contains.
@@ -39,10 +35,10 @@ pub struct TableEntry {
     pub value: Bytes,
 }
 
-/// A running export. It blocks physical compaction until it is dropped.
+/// A running export. The flusher ends it if it costs too much space: see
+/// [`Flusher::limit_long_reads`](crate::Flusher::limit_long_reads).
 pub struct Export {
-    shared: Arc<Shared>,
-    pin: CompactionPin,
+    read: LongRead,
     cut: Cut,
     tables: Vec<TableEntry>,
     next: Revision,
@@ -52,26 +48,24 @@ impl Store {
     /// Begins an export of the durable state. Flush first if it must contain every applied entry.
     ///
     /// # Errors
-    /// [`ReadError::Storage`].
+    /// [`ReadError::Storage`], and [`ReadError::Compacted`] as for [`Export::rows`].
     pub fn export(&self) -> Result<Export, ReadError> {
-        let pin = self.0.compaction_pins.pin();
-        let snapshot = self.0.state.read().env.snapshot()?;
-        let durable = snapshot
-            .durable()
-            .map_err(StorageError::from)?
-            .unwrap_or_else(DurableState::empty);
+        let mut read = self.0.long_reads.begin(&self.0.state.read().env)?;
         let mut tables = Vec::new();
-        snapshot.walk_tables(|key, value| {
-            if let Some((table, key)) = key.split_first() {
-                let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-                tables.push(TableEntry {
-                    table: Table(*table),
-                    key,
-                    value,
-                });
-            }
-            Ok(())
+        let durable = read.step(|snapshot| {
+            snapshot.walk_tables(|key, value| {
+                if let Some((table, key)) = key.split_first() {
+                    tables.push(TableEntry {
+                        table: Table(*table),
+                        key: Bytes::copy_from_slice(key),
+                        value: Bytes::copy_from_slice(value),
+                    });
+                }
+                Ok(())
+            })?;
+            Ok(snapshot.durable().map_err(StorageError::from)?)
         })?;
+        let durable = durable.unwrap_or_else(DurableState::empty);
         let cut = Cut {
             revision: durable.revision,
             compacted: durable.compacted,
@@ -80,8 +74,7 @@ impl Store {
             applied: durable.applied,
         };
         Ok(Export {
-            shared: self.0.clone(),
-            pin,
+            read,
             cut,
             tables,
             next: Revision::new(0, 0),
@@ -100,7 +93,7 @@ impl Export {
         &self.tables
     }
 
-    /// Skips the rows before `revision`, for a receiver that has them already.
+    /// Continues at `revision`: after the rows that a receiver has already, or at an earlier row to read it again.
     pub fn resume_at(&mut self, revision: Revision) {
         self.next = revision;
     }
@@ -108,18 +101,16 @@ impl Export {
     /// The next rows in revision order: at least one, and as many as `max_bytes` of payload allow. Empty at the end.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] when too many revisions waited for compaction, so that rows were removed: begin again.
+    /// [`ReadError::Compacted`] when the export was ended to free space, or the store was replaced: begin again.
     /// [`ReadError::Corrupt`] and [`ReadError::Storage`].
     pub fn rows(&mut self, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
-        let snapshot = self.shared.state.read().env.snapshot()?;
-        if self.pin.is_broken() {
-            return Err(ReadError::Compacted);
-        }
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        snapshot.walk(self.next, self.cut.revision, |revision, header, payload| {
-            rows.push(Row::new(revision, header, payload));
-            bytes += payload.len();
-            Ok(bytes < max_bytes)
+        self.read.step(|snapshot| {
+            snapshot.walk(self.next, self.cut.revision, |revision, header, payload| {
+                rows.push(Row::new(revision, header, payload));
+                bytes += payload.len();
+                Ok(bytes < max_bytes)
+            })
         })?;
         if let Some(last) = rows.last() {
             self.next = last.revision.next();

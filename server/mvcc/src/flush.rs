@@ -4,8 +4,8 @@
 //! together with the `applied` bytes of the last entry. Then it publishes the durable revision, and only then old rows
 //! may leave memory. After a crash the store is in the state before or after a transaction, never between.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -26,6 +26,8 @@ pub struct Flusher {
     /// The hash that must be complete before physical compaction removes the first row.
     pub(crate) hashing: Option<CompactionHash>,
     pub(crate) checkpoints: Checkpoints,
+    /// Alive while a defragmentation copies the store. Physical compaction waits meanwhile.
+    pub(crate) copying: Weak<()>,
     /// Replaced environments that readers may still use. They are removed after the last reader.
     pub(crate) retired: Vec<Arc<Environment>>,
     pub(crate) last_env: EnvNumber,
@@ -54,8 +56,8 @@ pub enum FlushError {
     /// No space is left. Nothing changed. Free some space and try again.
     #[error("no space is left for the store")]
     Full,
-    /// Physical compaction removed rows while the store was copied. Try again.
-    #[error("physical compaction removed rows while the store was copied")]
+    /// An import replaced the store while it was copied. Try again.
+    #[error("the store was replaced while it was copied")]
     Overtaken,
     /// The caller stopped the copy of the store.
     #[error("the copy of the store was cancelled")]
@@ -63,9 +65,22 @@ pub enum FlushError {
     /// A stored row is damaged.
     #[error(transparent)]
     Corrupt(#[from] DamagedRow),
+    /// A copy or an import failed and was removed. The store in use is unharmed.
+    #[error(transparent)]
+    Abandoned(StorageError),
     /// Writing or syncing failed. Only a restart can tell what is on the disk, so the process must end.
     #[error(transparent)]
     Storage(StorageError),
+}
+
+impl FlushError {
+    /// The error of a step that wrote only to an environment which is not in use.
+    pub(crate) fn in_copy(error: impl Into<Self>) -> Self {
+        match error.into() {
+            Self::Storage(error) => Self::Abandoned(error),
+            other => other,
+        }
+    }
 }
 
 impl From<StorageError> for FlushError {
@@ -143,6 +158,32 @@ impl Flusher {
         total.saturating_sub(in_use)
     }
 
+    /// Ends the exports and hashes that cost too much space, and returns their number. `disk_bytes` is the free space
+    /// of the disk. Call it after flushes and compaction steps.
+    ///
+    /// A read is ended once the file has grown under it, and it may be keeping more than its allowance from being
+    /// reused. The allowance is the size of the store, or [`Options::long_read_bytes`](crate::Options) if that is more,
+    /// but at most half of the free space. Files that a defragmentation has replaced may take that half too.
+    pub fn limit_long_reads(&self, disk_bytes: u64) -> usize {
+        let (options, env) = (&self.shared.options, self.env());
+        let file_bytes = self.shared.total_bytes.load(Ordering::Relaxed);
+        let in_use_bytes = self.shared.in_use_bytes.load(Ordering::Relaxed);
+        let room_bytes = disk_bytes.min(options.map_bytes.saturating_sub(file_bytes));
+        let allowed_bytes = in_use_bytes
+            .max(options.long_read_bytes)
+            .min(room_bytes / 2);
+        let replaced_bytes: u64 = self.retired.iter().map(|env| env.file_bytes()).sum();
+        self.shared.long_reads.end_if(|age| {
+            if age.env != env.number() {
+                return replaced_bytes > disk_bytes / 2 || age.written_bytes > allowed_bytes;
+            }
+            let kept_bytes = age.written_bytes.min(self.free_in_file());
+            file_bytes > age.file_bytes
+                && kept_bytes > allowed_bytes
+                && !failpoint!(KeepStalledRead)
+        })
+    }
+
     /// Whether `bytes` more can be written without touching a closed reserve.
     fn fits_map(&self, bytes: u64) -> bool {
         self.reserve_is_open || self.free_in_map() >= self.shared.options.reserve_bytes + bytes
@@ -166,15 +207,25 @@ impl Flusher {
     }
 
     /// Runs a transaction, and runs it again after an I/O error. LMDB reports a full disk as an I/O error too, and
-    /// other files may have been deleted since. A failed transaction leaves nothing behind.
+    /// other files may have been deleted since. It also runs again if it lacked space that long reads have kept. A failed
+    /// transaction leaves nothing behind.
     pub(crate) fn retry_once<T>(
         &mut self,
         transaction: impl Fn(&mut Self) -> Result<T, FlushError>,
     ) -> Result<T, FlushError> {
         match transaction(self) {
             Err(FlushError::Storage(StorageError::Io(_))) => transaction(self),
+            Err(FlushError::Full) if self.take_space_from_long_reads() => transaction(self),
             done => done,
         }
+    }
+
+    /// Ends the long reads that keep any space. Returns whether there was one.
+    fn take_space_from_long_reads(&mut self) -> bool {
+        let (env, reads) = (self.env().number(), &self.shared.long_reads);
+        let ended = reads.end_if(|age| age.written_bytes > 0 || age.env != env);
+        self.remove_retired();
+        ended > 0
     }
 
     /// Writes one transaction. Returns the number of its rows and the duration of its commit.
@@ -183,7 +234,8 @@ impl Flusher {
         batch: &[Arc<SealedEntry>],
         last: &SealedEntry,
     ) -> Result<(u64, Duration), FlushError> {
-        if !self.fits_map(batch.iter().map(|entry| entry.cost() as u64).sum()) {
+        let bytes = batch.iter().map(|entry| entry.cost() as u64).sum();
+        if !self.fits_map(bytes) {
             return Err(FlushError::Full);
         }
         let env = self.env();
@@ -205,8 +257,9 @@ impl Flusher {
         let began = Instant::now();
         txn.commit(&durable)?;
         let commit = began.elapsed();
+        self.shared.long_reads.count_commit(bytes);
         self.begin_hash(batch);
-        self.set_durable(durable);
+        self.durable = durable;
         self.update_sizes(&env)?;
         self.reserve_is_open &= self.free_in_map() < 2 * self.shared.options.reserve_bytes;
         AtomicCounters::add(&self.shared.counters.flushes, 1);
@@ -268,14 +321,6 @@ impl Flusher {
     pub fn remove_retired(&mut self) {
         let is_kept = |env: &Arc<Environment>| Arc::strong_count(env) > 1 || !env.free_space();
         self.retired.retain(is_kept);
-    }
-
-    /// Continues from a committed durable state.
-    pub(crate) fn set_durable(&mut self, durable: DurableState) {
-        self.shared
-            .physically_compacted
-            .store(durable.physically_compacted, Ordering::Release);
-        self.durable = durable;
     }
 
     /// A number that no environment has used yet.

@@ -9,71 +9,49 @@
 //! For a compacted revision the answer is the hash from before that compaction: see [`crate::compaction_hash`].
 
 use std::collections::HashSet;
-use std::sync::atomic::Ordering;
 
 use keystead_checksum::{crc32c, crc32c_append};
 
-use crate::compaction_pin::CompactionPin;
 use crate::hash_bytes::{BUCKET, bucket_key};
+use crate::history::History;
 use crate::row::Header;
-use crate::shared::KEYS_PER_LOCK;
-use crate::{HashKv, KeyValueRef, Query, Read, ReadError, Revision, Row, Store};
-
-/// Rows that are hashed before the read transaction is renewed.
-const ROWS_PER_SNAPSHOT: usize = 4096;
+use crate::{HashKv, KeyValueRef, Query, Read, ReadError, Revision, Store};
 
 impl Store {
     /// The hash of the history up to `revision`, 0 for the current one. Reads the whole history, unless a compaction at
     /// `revision` has left its hash.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] below the compaction revision, or when so many revisions waited for compaction that
-    /// rows were removed meanwhile. [`ReadError::Future`] above the current revision. [`ReadError::Corrupt`] and
+    /// [`ReadError::Compacted`] below the compaction revision, or when the hash was ended to free space or because
+    /// the store was replaced. [`ReadError::Future`] above the current revision. [`ReadError::Corrupt`] and
     /// [`ReadError::Storage`].
     pub fn hash_kv(&self, revision: i64) -> Result<HashKv, ReadError> {
         if let Some(kept) = self.0.kept_hashes.at(revision) {
             return Ok(kept);
         }
-        let pin = self.0.compaction_pins.pin();
-        let (current, compacted) = {
-            let state = self.0.state.read();
-            (state.published, state.compacted)
-        };
-        if revision > current {
-            return Err(ReadError::Future);
-        }
-        if revision > 0 && revision < compacted {
-            return Err(ReadError::Compacted);
-        }
         if revision < 0 {
             // As in etcd, the hash of no rows.
             return Ok(HashKv {
                 hash: crc32c(BUCKET),
-                compact_revision: compacted,
+                compact_revision: self.compacted(),
                 hash_revision: revision,
             });
         }
-        let upto = if revision == 0 { current } else { revision };
-        let visible_at = if self.any_key_at(upto, &pin)? {
+        let (mut history, keys) = self.history_and_keys(revision)?;
+        let (upto, compacted) = (history.upto, history.compacted);
+        let visible_at = if keys > recreated_keys(&mut history)? {
             upto
         } else {
             compacted
         };
-        let superseded = self.superseded(compacted, visible_at, &pin)?;
+        let superseded = superseded(&mut history, visible_at)?;
         let mut hash = crc32c(BUCKET);
-        self.each_row(
-            Revision::new(0, 0),
-            upto,
-            &pin,
-            |revision, header, payload| {
-                if revision.main > compacted
-                    || is_included(revision, header, compacted, &superseded)
-                {
-                    hash = crc32c_append(hash, &bucket_key(revision, header.tombstone));
-                    hash = crc32c_append(hash, payload);
-                }
-            },
-        )?;
+        history.each_row(0, upto, |revision, header, payload| {
+            if revision.main > compacted || is_included(revision, header, compacted, &superseded) {
+                hash = crc32c_append(hash, &bucket_key(revision, header.tombstone));
+                hash = crc32c_append(hash, payload);
+            }
+        })?;
         Ok(HashKv {
             hash,
             compact_revision: compacted,
@@ -95,111 +73,53 @@ impl Store {
         Ok(self.hash_kv(0)?.hash)
     }
 
-    /// Whether any key is live at a revision. As in etcd, a key does not count if the transaction of that revision
-    /// deleted it and wrote it again.
-    fn any_key_at(&self, revision: i64, pin: &CompactionPin) -> Result<bool, ReadError> {
-        let all = Query {
-            key: b"\0",
-            end: b"\0",
-            revision,
-            limit: 0,
-            count_only: true,
-        };
-        let mut live = self.read(&all)?.count;
-        let mut deleted = HashSet::new();
-        self.each_row(
-            Revision::new(revision, 0),
-            revision,
-            pin,
-            |_, header, payload| {
-                let Ok(row) = KeyValueRef::decode(payload) else {
-                    return;
-                };
-                if header.tombstone {
-                    deleted.insert(row.key.to_vec());
-                } else if header.previous.is_none() && deleted.contains(row.key) {
-                    live -= 1;
-                }
-            },
-        )?;
-        Ok(live > 0)
-    }
-
-    /// The rows up to `compacted` that a row up to `visible_at` has replaced.
-    fn superseded(
-        &self,
-        compacted: i64,
-        visible_at: i64,
-        pin: &CompactionPin,
-    ) -> Result<HashSet<Revision>, ReadError> {
-        let mut superseded = HashSet::new();
-        if compacted <= 0 {
-            return Ok(superseded);
-        }
-        let walked = self.0.physically_compacted.load(Ordering::Acquire);
-        let from = Revision::new(walked.max(0), 0);
-        self.each_row(from, visible_at, pin, |_, header, _| {
-            superseded.extend(header.previous.filter(|row| row.main <= compacted));
-        })?;
-        Ok(superseded)
-    }
-
-    /// Calls `each` for the rows up to `upto`. Durable rows are read from LMDB in short transactions, even if they are
-    /// also in memory: memory may still contain rows that compaction has removed.
-    fn each_row(
-        &self,
-        mut next: Revision,
-        upto: i64,
-        pin: &CompactionPin,
-        mut each: impl FnMut(Revision, Header, &[u8]),
-    ) -> Result<(), ReadError> {
+    /// The history up to `revision`, and the number of keys that are live at its end.
+    fn history_and_keys(&self, revision: i64) -> Result<(History, u64), ReadError> {
         loop {
-            let state = self.0.state.read();
-            if pin.is_broken() {
-                return Err(ReadError::Compacted);
-            }
-            if next.main > state.durable {
-                let rows: Vec<Row> = state
-                    .recent_rows
-                    .from(next)
-                    .take(KEYS_PER_LOCK)
-                    .cloned()
-                    .collect();
-                drop(state);
-                for row in rows.iter().take_while(|row| row.revision.main <= upto) {
-                    each(
-                        row.revision,
-                        Header {
-                            previous: row.previous,
-                            tombstone: row.tombstone,
-                        },
-                        &row.payload,
-                    );
-                    next = row.revision.next();
-                }
-                if rows.last().is_none_or(|row| row.revision.main > upto) {
-                    return Ok(());
-                }
-                continue;
-            }
-            let on_disk = state.durable;
-            let snapshot = state.env.snapshot()?;
-            drop(state);
-            let mut left = ROWS_PER_SNAPSHOT;
-            snapshot.walk(next, on_disk.min(upto), |revision, header, payload| {
-                each(revision, header, payload);
-                next = revision.next();
-                left -= 1;
-                Ok(left > 0)
-            })?;
-            if left > 0 {
-                if on_disk >= upto {
-                    return Ok(());
-                }
-                next = next.max(Revision::new(on_disk + 1, 0));
+            let history = History::of(&self.0, revision)?;
+            let all = Query {
+                key: b"\0",
+                end: b"\0",
+                revision: history.upto,
+                limit: 0,
+                count_only: true,
+            };
+            match self.read(&all) {
+                // A compaction has passed what was the current revision.
+                Err(ReadError::Compacted) if revision == 0 => {}
+                page => return Ok((history, page?.count)),
             }
         }
     }
+}
+
+/// The keys that the last revision deleted and wrote again. As in etcd, they do not count as live.
+fn recreated_keys(history: &mut History) -> Result<u64, ReadError> {
+    let (mut deleted, mut recreated) = (HashSet::new(), 0);
+    history.each_row(history.upto, history.upto, |_, header, payload| {
+        let Ok(row) = KeyValueRef::decode(payload) else {
+            return;
+        };
+        if header.tombstone {
+            deleted.insert(row.key.to_vec());
+        } else if header.previous.is_none() && deleted.contains(row.key) {
+            recreated += 1;
+        }
+    })?;
+    Ok(recreated)
+}
+
+/// The rows up to the compaction revision that a row up to `visible_at` has replaced.
+fn superseded(history: &mut History, visible_at: i64) -> Result<HashSet<Revision>, ReadError> {
+    let (mut superseded, compacted) = (HashSet::new(), history.compacted);
+    if compacted <= 0 {
+        return Ok(superseded);
+    }
+    let from = history.physically_compacted()?.max(0);
+    history.each_row(from, visible_at, |_, header, _| {
+        superseded.extend(header.previous.filter(|row| row.main <= compacted));
+    })?;
+    Ok(superseded)
 }
 
 /// Whether a row up to the compaction revision is included in the hash.

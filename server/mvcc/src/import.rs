@@ -8,11 +8,11 @@
 //! After a crash before the switch the old store is in place, and the next start removes the new directory.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::counters::AtomicCounters;
 use crate::durable_state::DurableState;
-use crate::env::{EnvNumber, Environment, sync_dir};
+use crate::env::{self, EnvNumber, Environment, sync_dir};
 use crate::flush::{FlushError, Flushed, Flusher};
 use crate::open::{assemble, build_index};
 use crate::store_dir;
@@ -38,7 +38,7 @@ impl Flusher {
     /// Begins to build a second store.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`].
+    /// [`FlushError::Full`] and [`FlushError::Abandoned`].
     pub fn begin_import(&mut self) -> Result<Import, FlushError> {
         let number = self.next_env();
         let (dir, options) = (self.shared.dir.clone(), self.shared.options.clone());
@@ -49,7 +49,7 @@ impl Flusher {
     /// The writer must not be used until it has [reloaded](crate::Writer::reload). Returns where the new store ends.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`]. The old store is still in use if `CURRENT` still names it.
+    /// [`FlushError::Full`] and [`FlushError::Abandoned`]: the old store is still in use. [`FlushError::Storage`].
     pub fn install(&mut self, imported: Imported) -> Result<Flushed, FlushError> {
         let Imported {
             env,
@@ -59,12 +59,12 @@ impl Flusher {
         let fresh = Arc::try_unwrap(store.0).map_err(|_| FlushError::Storage(still_read()))?;
         self.hashing = None;
         self.discard_checkpoints()?;
-        store_dir::write(&self.shared.dir, env.number())?;
-        env.keep();
+        store_dir::switch(&self.shared.dir, self.env().number(), &env)?;
+        self.copying = Weak::new();
         let fresh = fresh.state.into_inner();
         let mut state = self.shared.state.write();
-        // A reader that sees the new store also sees that its pin on the old one is broken.
-        self.shared.compaction_pins.break_all();
+        // A reader that sees the new store also sees that its read of the old one has ended.
+        self.shared.long_reads.end_if(|_| true);
         let old = std::mem::replace(&mut *state, fresh);
         drop(state);
         AtomicCounters::add(&self.shared.counters.damaged_reads, old.env.damaged_reads());
@@ -75,7 +75,7 @@ impl Flusher {
             applied: durable.applied.clone(),
             ..Flushed::default()
         };
-        self.set_durable(durable);
+        self.durable = durable;
         self.checkpoints.add_rows(env.snapshot()?.rows()?);
         self.update_sizes(&env)?;
         Ok(installed)
@@ -92,7 +92,9 @@ impl Import {
         number: EnvNumber,
         options: Options,
     ) -> Result<Self, FlushError> {
-        let env = Arc::new(Environment::open(&dir, number, &options)?);
+        let opened = Environment::open(&dir, number, &options);
+        let opened = opened.inspect_err(|_| env::remove(&dir, number));
+        let env = Arc::new(opened.map_err(FlushError::in_copy)?);
         env.retire();
         Ok(Self {
             env,
@@ -106,13 +108,14 @@ impl Import {
     /// Adds rows. They must come in revision order.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`]. Begin a new import.
+    /// [`FlushError::Full`] and [`FlushError::Abandoned`]. Begin a new import.
     pub fn rows(&mut self, rows: impl IntoIterator<Item = Row>) -> Result<(), FlushError> {
         for row in rows {
             self.pending_bytes += row.cost();
             self.pending.push(row);
             if self.pending_bytes >= self.options.flush_txn_bytes {
-                self.write(&[], &DurableState::empty())?;
+                self.write(&[], &DurableState::empty())
+                    .map_err(FlushError::in_copy)?;
             }
         }
         Ok(())
@@ -121,10 +124,11 @@ impl Import {
     /// Ends the import: writes the tables and the durable state, syncs everything and builds the index.
     ///
     /// # Errors
-    /// Every kind of [`FlushError`]. Begin a new import.
+    /// [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Abandoned`]. Begin a new import.
     pub fn finish(mut self, cut: &Cut, tables: &[TableEntry]) -> Result<Imported, FlushError> {
-        let durable = self.write_last(cut, tables)?;
-        let built = build_index(None, &self.env.snapshot()?, &durable)?;
+        let durable = self.write_last(cut, tables).map_err(FlushError::in_copy)?;
+        let snapshot = self.env.snapshot().map_err(FlushError::in_copy)?;
+        let built = build_index(None, &snapshot, &durable).map_err(FlushError::in_copy)?;
         let opened = assemble(
             &self.dir,
             &self.options,

@@ -21,7 +21,7 @@ impl NewStore {
     /// Begins a store in `dir`, which must be missing or empty.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`].
+    /// [`FlushError::Full`], [`FlushError::Abandoned`] and [`FlushError::Storage`].
     pub fn begin(dir: &Path, options: Options) -> Result<Self, FlushError> {
         fs::create_dir_all(dir).map_err(StorageError::from)?;
         let import = Import::begin(dir.to_owned(), EnvNumber::FIRST, options)?;
@@ -33,7 +33,7 @@ impl NewStore {
     /// Adds rows. They must come in revision order.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`]. Begin anew.
+    /// [`FlushError::Full`], [`FlushError::Abandoned`] and [`FlushError::Storage`]. Begin anew.
     pub fn rows(&mut self, rows: impl IntoIterator<Item = Row>) -> Result<(), FlushError> {
         self.import.rows(rows)?;
         self.syncer.request();
@@ -43,7 +43,7 @@ impl NewStore {
     /// Writes the tables and the state. The store is complete and durable on return, and there is none before.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`]. Begin anew.
+    /// [`FlushError::Full`], [`FlushError::Abandoned`] and [`FlushError::Storage`]. Begin anew.
     pub fn finish(mut self, cut: &Cut, tables: &[TableEntry]) -> Result<(), FlushError> {
         self.syncer.stop()?;
         self.import.create(cut, tables)

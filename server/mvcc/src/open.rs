@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
@@ -13,12 +13,12 @@ use parking_lot::RwLock;
 use crate::checkpoint;
 use crate::checkpoint_state::Checkpoints;
 use crate::compaction_hash::KeptHashes;
-use crate::compaction_pin::CompactionPins;
 use crate::counters::AtomicCounters;
 use crate::durable_state::{DurableError, DurableState, FORMAT};
 use crate::env::{EnvNumber, Environment, Snapshot, sync_dir};
 use crate::flush::Flusher;
 use crate::index::Index;
+use crate::long_read::LongReads;
 use crate::page_cache::PageCache;
 use crate::recent_rows::RecentRows;
 use crate::shared::{Shared, State};
@@ -109,6 +109,8 @@ impl Store {
             Pointer::Missing => return Err(OpenError::NotAStore(dir.to_owned())),
             Pointer::Broken => return Err(OpenError::BrokenPointer(dir.join("CURRENT"))),
         };
+        // The last process may have renamed `CURRENT` and ended before its sync. A power cut must not undo that any more.
+        sync_dir(dir).map_err(failed)?;
         store_dir::remove_leftovers(dir, number).map_err(failed)?;
         let env = Arc::new(Environment::open(dir, number, options).map_err(failed)?);
         let snapshot = env.snapshot().map_err(failed)?;
@@ -237,10 +239,9 @@ pub(crate) fn assemble(
         dir: dir.to_owned(),
         options: options.clone(),
         counters: AtomicCounters::after_start(rows),
-        compaction_pins: Arc::new(CompactionPins::default()),
+        long_reads: LongReads::default(),
         kept_hashes: KeptHashes::default(),
         page_cache: PageCache::default(),
-        physically_compacted: durable.physically_compacted.into(),
         total_bytes: 0.into(),
         in_use_bytes: 0.into(),
     });
@@ -254,6 +255,7 @@ pub(crate) fn assemble(
             durable,
             hashing: None,
             checkpoints,
+            copying: Weak::new(),
             retired: Vec::new(),
             last_env,
             reserve_is_open: false,

@@ -19,9 +19,9 @@ pub struct Options {
     pub compact_step_rows: usize,
     /// How many read transactions may be open at once: two for each reading thread, and a margin.
     pub max_readers: u32,
-    /// An export blocks physical compaction. When this many revisions wait for compaction, and they are more than half of
-    /// the store's rows, the export is aborted.
-    pub compaction_backlog_revisions: i64,
+    /// How much an export or a hash may keep from being reused before it is ended, if the store is smaller than this.
+    /// See [`Flusher::limit_long_reads`](crate::Flusher::limit_long_reads).
+    pub long_read_bytes: u64,
     /// No index checkpoint is written for fewer new rows than this: reading them at start is faster.
     pub checkpoint_min_rows: u64,
     /// About how much of an index checkpoint one step writes. The default holds half a million small keys.
@@ -39,7 +39,7 @@ impl Default for Options {
             flush_txn_bytes: 4 << 20,
             compact_step_rows: 4096,
             max_readers: 512,
-            compaction_backlog_revisions: 1_000_000,
+            long_read_bytes: GIB,
             checkpoint_min_rows: 50_000,
             checkpoint_step_bytes: 4 << 20,
         }

@@ -7,16 +7,16 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::compaction_hash::KeptHashes;
-use crate::compaction_pin::CompactionPins;
 use crate::counters::AtomicCounters;
 use crate::env::Environment;
 use crate::index::Index;
+use crate::long_read::LongReads;
 use crate::page_cache::PageCache;
 use crate::recent_rows::RecentRows;
 use crate::{Options, Table};
@@ -33,11 +33,9 @@ pub(crate) struct Shared {
     pub dir: PathBuf,
     pub options: Options,
     pub counters: AtomicCounters,
-    pub compaction_pins: Arc<CompactionPins>,
+    pub long_reads: LongReads,
     pub kept_hashes: KeptHashes,
     pub page_cache: PageCache,
-    /// Physical compaction has removed all superseded rows up to this revision.
-    pub physically_compacted: AtomicI64,
     /// The size of the data file and of its used pages at the last flush.
     pub total_bytes: AtomicU64,
     pub in_use_bytes: AtomicU64,

@@ -14,6 +14,12 @@ pub enum StorageError {
     /// Reading or writing a file failed. After a failed sync only a restart can tell what is on the disk.
     #[error("the store's files: {0}")]
     Io(io::Error),
+    /// The process may not map the store's file. The field is the size of the map in bytes.
+    #[error(
+        "no address space is left to map {0} bytes for the store; a copy needs as much again. Raise the limit \
+         (ulimit -v, LimitAS)"
+    )]
+    AddressSpace(u64),
     /// LMDB reported an error.
     #[error("LMDB: {0}")]
     Lmdb(String),

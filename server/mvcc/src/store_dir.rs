@@ -2,14 +2,15 @@
 //!
 //! `CURRENT` is written under a temporary name, synced and renamed, and the directory is synced. After a crash it names
 //! the old environment or the new one. Other `env-` directories are left over from a crash; the next start removes
-//! them.
+//! them. An environment is never removed while `CURRENT` may name it, now or after a power cut.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
 use crate::StorageError;
-use crate::env::{EnvNumber, sync_dir};
+use crate::env::{EnvNumber, Environment, sync_dir};
+use crate::flush::FlushError;
 
 const POINTER: &str = "CURRENT";
 const POINTER_TMP: &str = "CURRENT.new";
@@ -63,7 +64,43 @@ fn new_or_missing(dir: &Path) -> Result<Pointer, StorageError> {
     })
 }
 
-/// Makes environment `number` the store's. The change is durable on return.
+/// Makes `new` the store's environment in place of `old`, and keeps its directory. The change is durable on return.
+///
+/// # Errors
+/// [`FlushError::Full`] and [`FlushError::Abandoned`]: `CURRENT` names `old`, also after a power cut.
+/// [`FlushError::Storage`]: it may name either, so both are kept and neither may be written.
+pub(crate) fn switch(dir: &Path, old: EnvNumber, new: &Environment) -> Result<(), FlushError> {
+    switch_by(dir, old, new, rename_into_place)
+}
+
+fn switch_by(
+    dir: &Path,
+    old: EnvNumber,
+    new: &Environment,
+    mut rename: impl FnMut(&Path) -> Result<(), StorageError>,
+) -> Result<(), FlushError> {
+    let abandon = |error: StorageError| {
+        // If this fails, the next start removes the file.
+        let _ = fs::remove_file(dir.join(POINTER_TMP));
+        FlushError::in_copy(error)
+    };
+    write_temporary(dir, new.number()).map_err(abandon)?;
+    let Err(error) = rename(dir) else {
+        new.keep();
+        return Ok(());
+    };
+    // A rename that fails for lack of space has no effect. After any other error, the change must be undone.
+    let is_untouched = matches!(error, StorageError::Full) && dir.join(POINTER_TMP).exists();
+    let mut undo = || write_temporary(dir, old).and_then(|()| rename(dir));
+    if is_untouched || failpoint!(RemoveNamedCopy) || undo().is_ok() {
+        return Err(abandon(error));
+    }
+    new.keep();
+    let cause = format!("the switch of CURRENT to a copy failed and could not be undone: {error}");
+    Err(FlushError::Storage(io::Error::other(cause).into()))
+}
+
+/// Makes `number` the environment of a store that has none yet. The change is durable on return.
 pub(crate) fn write(dir: &Path, number: EnvNumber) -> Result<(), StorageError> {
     write_temporary(dir, number)?;
     rename_into_place(dir)
@@ -125,6 +162,40 @@ mod tests {
         assert_eq!(state(dir), "broken");
         fs::remove_file(dir.join(POINTER)).expect("removed");
         assert_eq!(state(dir), "missing");
+    }
+
+    #[test]
+    fn a_failed_switch_keeps_every_environment_that_current_may_name() {
+        // How many syncs fail after their rename, and which environments must be left.
+        for (failures, named, left) in [
+            (0, 2, [true, true]),
+            (1, 1, [true, false]),
+            (2, 1, [true, true]),
+        ] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let dir = dir.path();
+            let options = crate::Options::default();
+            let open = |number| Environment::open(dir, EnvNumber(number), &options);
+            let (old, new) = (open(1).expect("opens"), open(2).expect("opens"));
+            write(dir, old.number()).expect("written");
+            new.retire();
+            let mut renames = 0;
+            let switched = switch_by(dir, old.number(), &new, |dir| {
+                rename_into_place(dir)?;
+                renames += 1;
+                (renames > failures).then_some(()).ok_or(StorageError::Full)
+            });
+            drop((old, new));
+            assert!(matches!(read(dir), Ok(Pointer::At(it)) if it == EnvNumber(named)));
+            assert_eq!(
+                [1, 2].map(|it| dir.join(EnvNumber(it).name()).exists()),
+                left
+            );
+            assert!(matches!(
+                (failures, switched),
+                (0, Ok(())) | (1, Err(FlushError::Full)) | (2, Err(FlushError::Storage(_)))
+            ));
+        }
     }
 
     #[test]

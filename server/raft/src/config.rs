@@ -116,6 +116,7 @@ impl Config {
             // A flush must start before writes have to wait for one.
             flush_bytes: self.flush_bytes.min(self.unflushed_limit_bytes / 2),
             reserve_bytes: self.flush_reserve_bytes(),
+            quota_bytes: self.limits.quota(),
             checkpoint_interval: self.checkpoint_interval,
             compaction_pause: self.compaction_pause,
             auto_defrag: self.auto_defrag,

@@ -163,7 +163,11 @@ impl Maintenance {
         read: impl FnOnce(&Store) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, GrpcStatus> {
         let store = self.member.reader.store().clone();
-        let reading = spawn_low_priority(move || read(&store));
+        let turn = self.member.hash_turns.take().await;
+        let reading = spawn_low_priority(move || {
+            let _turn = turn;
+            read(&store)
+        });
         // The runtime drops blocking tasks only when the member stops.
         let read = reading.await.map_err(|_| Refusal::Stopped)?;
         Ok(read.map_err(Refusal::from)?)

@@ -1,13 +1,16 @@
-//! The Maintenance service's Snapshot: builds a snapshot file and sends it as fast as the client
-//! reads. Low-priority threads write and read the file.
+//! The Maintenance service's Snapshot: sends a snapshot file as fast as the client reads. A low-priority thread makes the
+//! messages from the store, so a slow client takes no room for a copy.
 
+use std::io::{self, Write};
+use std::mem;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use keystead_proto::etcdserverpb::SnapshotRequest;
+use keystead_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use keystead_proto::internal::Role;
 use keystead_state::Refusal;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
 
 use super::decode_in_stream;
 use super::maintenance::{STORAGE_VERSION, failed};
@@ -17,11 +20,16 @@ use crate::local_member::LocalMember;
 use crate::low_priority::spawn_low_priority;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
-use crate::snapshot::{self, Snapshot};
+use crate::snapshot::Snapshot;
 use crate::task::spawn_local;
+use crate::turns::Turn;
 
+/// How many bytes one message carries, as in etcd.
+const MESSAGE_BYTES: usize = 32 << 10;
 /// The most messages that wait for a slow client: a megabyte.
 const QUEUED_MESSAGES: usize = 32;
+/// A client that reads nothing for this long loses its turn if another call waits for one.
+const STALL_LIMIT: Duration = Duration::from_secs(5);
 
 /// Serves the call in its own task.
 pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
@@ -32,8 +40,8 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
         }
         spawn_local(async move {
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
-            let snapshot = match waiting.wait(build(&member, &metadata)).await {
-                Ok(snapshot) => snapshot,
+            let (snapshot, _turn) = match waiting.wait(take(&member, &metadata)).await {
+                Ok(taken) => taken,
                 Err(status) => return waiting.responder.refuse(&status),
             };
             let Ok(mut outgoing) = waiting.responder.open() else {
@@ -47,18 +55,22 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
     });
 }
 
-async fn build(member: &LocalMember, metadata: &Metadata) -> Result<Snapshot, GrpcStatus> {
+async fn take(member: &LocalMember, metadata: &Metadata) -> Result<(Snapshot, Turn), GrpcStatus> {
     member.require_root(metadata).await?;
+    let turn = member.snapshot_turns.take().await;
     member.consensus.flush().await.map_err(failed)?;
     require_complete(member)?;
     let store = member.reader.store().clone();
     let term = member.consensus.status().term;
-    let data_dir = member.config.data_dir.clone();
-    let building =
-        spawn_low_priority(move || snapshot::build(&store, term, STORAGE_VERSION, &data_dir));
-    let built = building.await.map_err(|_| Refusal::Stopped)?;
+    let (answer, answered) = oneshot::channel();
+    spawn_low_priority(move || {
+        let taken = Snapshot::take(&store, term, STORAGE_VERSION, || !answer.is_closed());
+        // The client may have stopped waiting.
+        answer.send((taken, turn)).ok();
+    });
+    let (taken, turn) = answered.await.map_err(|_| Refusal::Stopped)?;
     require_complete(member)?;
-    built.map_err(failed)
+    Ok((taken.map_err(failed)?, turn))
 }
 
 /// The file of a half loaded store would restore without an error, and lack data.
@@ -76,15 +88,72 @@ async fn send(
 ) -> Result<(), GrpcStatus> {
     let began = Instant::now();
     let (sender, mut messages) = mpsc::channel(QUEUED_MESSAGES);
-    let reading = spawn_low_priority(move || snapshot.send(STORAGE_VERSION, &sender));
+    let out = Messages {
+        blob: Vec::new(),
+        remaining_bytes: snapshot.file_bytes(),
+        sender,
+    };
+    let writing = spawn_low_priority(move || snapshot.write(out));
     while let Some(message) = messages.recv().await {
-        let ready = outgoing.ready().await;
-        ready.map_err(|_| GrpcStatus::cancelled())?;
+        wait_for_client(member, outgoing).await?;
         outgoing.try_send_framed(framed(&message));
     }
-    let read = reading.await.map_err(|_| Refusal::Stopped)?;
-    read.inspect_err(|error| tracing::error!(%error, "could not read a snapshot file"))
+    let written = writing.await.map_err(|_| Refusal::Stopped)?;
+    written
+        .inspect_err(|error| tracing::warn!(%error, "could not send a snapshot to a client"))
         .map_err(failed)?;
     member.metrics.snapshots.observe_duration(began.elapsed());
     Ok(())
+}
+
+/// Waits until the client can take another message. Hung clients must not keep the next backup from running.
+async fn wait_for_client(member: &LocalMember, outgoing: &mut Outgoing) -> Result<(), GrpcStatus> {
+    loop {
+        match timeout(STALL_LIMIT, outgoing.ready()).await {
+            Ok(ready) => return ready.map_err(|_| GrpcStatus::cancelled()),
+            Err(_) if member.snapshot_turns.are_awaited() => {
+                tracing::warn!("ended a snapshot whose client does not read, because others wait");
+                return Err(GrpcStatus::SNAPSHOT_STALLED);
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+/// Cuts a file into messages as etcd does: first the data, then the digest in a message of its own. A write blocks while
+/// the queue is full, and fails once the call has ended.
+struct Messages {
+    blob: Vec<u8>,
+    /// The data that no message has carried yet.
+    remaining_bytes: u64,
+    sender: mpsc::Sender<SnapshotResponse>,
+}
+
+impl Write for Messages {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let full_bytes = match self.remaining_bytes {
+            0 => MESSAGE_BYTES,
+            remaining_bytes => remaining_bytes.min(MESSAGE_BYTES as u64) as usize,
+        };
+        let missing_bytes = full_bytes - self.blob.len();
+        let taken = bytes.len().min(missing_bytes);
+        self.blob.reserve_exact(missing_bytes);
+        self.blob.extend_from_slice(&bytes[..taken]);
+        if taken == missing_bytes {
+            self.flush()?;
+        }
+        Ok(taken)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.remaining_bytes = self.remaining_bytes.saturating_sub(self.blob.len() as u64);
+        let message = SnapshotResponse {
+            header: None,
+            remaining_bytes: self.remaining_bytes,
+            blob: mem::take(&mut self.blob).into(),
+            version: STORAGE_VERSION.to_owned(),
+        };
+        let sent = self.sender.blocking_send(message);
+        sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
 }

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use super::progress::Progress;
 use super::restore::{POSITION, Restore, RestoreError, Restored, build};
-use super::save;
+use super::save::Snapshot;
 use super::source::Source;
 use crate::config::{Config, REPORTED_VERSION};
 
@@ -25,6 +25,8 @@ use crate::config::{Config, REPORTED_VERSION};
 const UNFLUSHED_BYTES: u64 = 16 << 20;
 /// Compacted rows are removed when the store has doubled and grown by this much, because each removal reads all rows.
 const GROWTH_BYTES: u64 = 64 << 20;
+/// How many bytes to write to the file at a time.
+const WRITE_BYTES: usize = 1 << 20;
 
 /// A temporary store with the data of a snapshot file and of the records that were applied since.
 pub struct Replay {
@@ -39,7 +41,7 @@ pub struct Replay {
     is_closed: bool,
     /// The size of the store after the last removal of compacted rows.
     compacted_bytes: u64,
-    dir: TempDir,
+    _dir: TempDir,
 }
 
 /// Everything that clients can read, for comparing two stores.
@@ -112,7 +114,7 @@ impl Replay {
             revision: loaded.revision,
             keys: loaded.keys,
             is_closed: false,
-            dir,
+            _dir: dir,
         })
     }
 
@@ -237,11 +239,9 @@ impl Replay {
     /// [`ReplayError::Io`].
     pub fn save(mut self, out: &mut impl io::Write) -> Result<Restored, ReplayError> {
         self.settle()?;
-        let snapshot = save::build(&self.store, 1, REPORTED_VERSION, self.dir.path())?;
+        let snapshot = Snapshot::take(&self.store, 1, REPORTED_VERSION, || true)?;
+        snapshot.write(io::BufWriter::with_capacity(WRITE_BYTES, out))?;
         let (revision, keys) = (self.revision, self.keys);
-        // Frees the store's disk space for the copy.
-        drop(self);
-        snapshot.write(out)?;
         Ok(Restored { revision, keys })
     }
 }

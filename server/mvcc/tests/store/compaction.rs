@@ -1,6 +1,6 @@
 //! Which versions compaction removes and which it keeps, in memory and on disk.
 
-use keystead_mvcc::{Options, Query, Read, ReadError};
+use keystead_mvcc::{Query, Read, ReadError};
 
 use crate::harness::{Edit, Harness, exported, named, tiny};
 
@@ -149,26 +149,15 @@ fn a_compaction_removes_nothing_before_it_is_durable() {
 }
 
 #[test]
-fn an_export_blocks_physical_compaction_until_the_backlog_is_too_large() {
-    let mut harness = Harness::new(Options {
-        compaction_backlog_revisions: 6,
-        ..tiny()
-    });
-    for _ in 0..5 {
-        harness.put("a", "value");
-    }
+fn physical_compaction_waits_for_the_copy_of_a_defragmentation() {
+    let mut harness = with_a_deleted_key();
     harness.compact_entry(5);
     harness.flush(0);
-    let mut export = harness.store.export().expect("exports");
+    let copied = harness.flusher.begin_defragment().copy().expect("copied");
     assert!(harness.flusher.compact_step().expect("a step").blocked);
-    assert_eq!(export.rows(1).expect("held").len(), 1);
-    for _ in 0..5 {
-        harness.put("a", "value");
-    }
-    harness.compact_entry(10);
-    harness.flush(0);
-    assert!(!harness.flusher.compact_step().expect("a step").blocked);
-    assert_eq!(named(export.rows(1)), Err("compacted"));
+    harness.flusher.finish_defragment(copied).expect("in place");
+    harness.compact_physically();
+    assert_eq!(stored_revisions(&harness), [5]);
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod durability;
 mod full_map;
 mod harness;
 mod kill;
+mod long_reads;
 mod model;
 mod power_loss;
 mod random_programs;

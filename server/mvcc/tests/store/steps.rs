@@ -112,30 +112,6 @@ fn a_step_of_compaction_reads_fewer_large_rows_than_small_ones() {
 }
 
 #[test]
-fn an_export_of_a_larger_store_may_hold_back_more_revisions() {
-    let mut harness = Harness::new(Options {
-        compaction_backlog_revisions: 6,
-        ..tiny()
-    });
-    let write_and_compact = |harness: &mut Harness, keys: u32| {
-        for number in 0..keys {
-            harness.put(&number.to_string(), "value");
-        }
-        harness.compact_entry(harness.model.revision());
-        harness.flush(0);
-    };
-    write_and_compact(&mut harness, 20);
-    harness.compact_physically();
-    let mut export = harness.store.export().expect("exports");
-    write_and_compact(&mut harness, 12);
-    assert!(harness.flusher.compact_step().expect("a step").blocked);
-    assert!(export.rows(1).is_ok());
-    write_and_compact(&mut harness, 12);
-    assert!(!harness.flusher.compact_step().expect("a step").blocked);
-    assert!(export.rows(1).is_err());
-}
-
-#[test]
 fn compactions_that_come_faster_than_checkpoints_still_remove_rows() {
     let mut harness = with_long_keys();
     let removes = (0..u8::MAX).any(|round| {

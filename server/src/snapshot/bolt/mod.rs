@@ -19,7 +19,7 @@ mod rules;
 mod writer;
 
 pub use reader::{Bucket, Damage, Reader};
-pub use writer::Writer;
+pub use writer::{Head, Writer};
 
 const PAGE_HEADER_BYTES: usize = 16;
 const ELEMENT_BYTES: usize = 16;

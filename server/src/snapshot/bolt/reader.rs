@@ -315,12 +315,15 @@ mod tests {
 
     fn file_of(buckets: &[(&str, Entries)]) -> File {
         let file = tempfile::tempfile().expect("a file");
-        let mut writer = Writer::create(file.try_clone().expect("a descriptor")).expect("written");
+        let mut pages = Vec::new();
+        let mut writer = Writer::new(&mut pages);
         for (name, entries) in buckets {
             let entries = entries.iter().cloned().map(Ok);
             writer.bucket(name, entries).expect("written");
         }
-        writer.finish().expect("written");
+        let head = writer.finish().expect("written");
+        file.write_all_at(&[head.encode(), pages].concat(), 0)
+            .expect("written");
         file
     }
 

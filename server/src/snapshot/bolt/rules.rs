@@ -1,7 +1,5 @@
 //! Tests the writer against the rules that bbolt asserts when it changes a file or checks it.
 
-use std::io::Cursor;
-
 use proptest::prelude::*;
 
 use super::*;
@@ -55,9 +53,11 @@ fn check(lengths: &[(usize, usize)]) {
         Ok((bytes, vec![0; value]))
     });
     let mut file = Vec::new();
-    let mut writer = Writer::create(Cursor::new(&mut file)).expect("written");
+    let mut writer = Writer::new(&mut file);
     writer.bucket("key", entries).expect("written");
-    writer.finish().expect("written");
+    let head = writer.finish().expect("written");
+    let file = [head.encode(), file].concat();
+    assert_eq!(file.len() as u64, head.file_bytes());
     let mut used = vec![0, 1, 2];
     check_tree(
         &file,
@@ -74,7 +74,15 @@ fn check(lengths: &[(usize, usize)]) {
 
 #[test]
 fn every_number_of_leaves_with_revisions_as_keys_keeps_the_rules_of_bbolt() {
-    (0..=250).for_each(|leaves| check(&vec![(17, 3000); leaves]));
+    (0..=390).for_each(|leaves| check(&vec![(17, 3000); leaves]));
+}
+
+/// With two or three children in a branch, several levels have waiting pages at once.
+#[test]
+fn branches_that_are_written_between_the_leaves_keep_the_rules_of_bbolt() {
+    for key in [1200, 2100] {
+        (1100..1108).for_each(|leaves| check(&vec![(key, 2000); leaves]));
+    }
 }
 
 proptest! {

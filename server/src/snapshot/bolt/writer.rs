@@ -3,11 +3,13 @@
 //! ```text
 //! page 0, 1  two metas that differ only in the transaction id
 //! page 2     an empty freelist
-//! page 3..   for each bucket: its leaves in key order, then its branches level by level up to its root
+//! page 3..   for each bucket: its leaves in key order, each branch some time after its children, and last its root
 //! last       the leaf of the root bucket
 //! ```
+//! The first three pages depend on all others, so the writer returns them at its end, as a [`Head`]. Its memory does
+//! not grow with the file.
 
-use std::io::{self, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 
 use super::{
     BRANCH, BUCKET_ELEMENT, BUCKET_HEADER_BYTES, ELEMENT_BYTES, FREELIST, LEAF, MAGIC, META,
@@ -17,26 +19,53 @@ use super::{
 const PAGE_BYTES: usize = 4096;
 const FREELIST_PAGE: u64 = 2;
 const FIRST_DATA_PAGE: u64 = 3;
+/// A branch is written once this many children wait: more than one page takes, and two for the next.
+const WAITING_CHILDREN: usize = PAGE_BYTES / ELEMENT_BYTES + 2;
+
+/// The first key of a page, and its number.
+type Child = (Vec<u8>, u64);
 
 /// A bbolt file that is being written.
 pub struct Writer<W> {
     out: W,
     next_page: u64,
     buckets: Vec<(Vec<u8>, u64)>,
+    /// The pages of the current bucket that have no parent yet, level by level from the leaves up.
+    levels: Vec<Vec<Child>>,
 }
 
-impl<W: Write + Seek> Writer<W> {
-    /// Starts a file in `out`, which must be empty.
-    ///
-    /// # Errors
-    /// An I/O error of `out`.
-    pub fn create(mut out: W) -> io::Result<Self> {
-        out.seek(SeekFrom::Start(FIRST_DATA_PAGE * PAGE_BYTES as u64))?;
-        Ok(Self {
+/// The pages that precede those of a [`Writer`] in the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Head {
+    root: u64,
+    pages: u64,
+}
+
+impl Head {
+    /// The length of the whole file in bytes, a multiple of the page size.
+    pub fn file_bytes(self) -> u64 {
+        self.pages * PAGE_BYTES as u64
+    }
+
+    /// The metas and the freelist.
+    pub fn encode(self) -> Vec<u8> {
+        let mut head = meta_page(0, self.root, self.pages);
+        head.extend(meta_page(1, self.root, self.pages));
+        head.extend(page_header(FREELIST_PAGE, FREELIST, 0, 0));
+        head.resize(FIRST_DATA_PAGE as usize * PAGE_BYTES, 0);
+        head
+    }
+}
+
+impl<W: Write> Writer<W> {
+    /// Starts to write the pages after the head to `out`.
+    pub fn new(out: W) -> Self {
+        Self {
             out,
             next_page: FIRST_DATA_PAGE,
             buckets: Vec::new(),
-        })
+            levels: Vec::new(),
+        }
     }
 
     /// Writes a whole bucket. Keys must ascend without duplicates, and so must the names of the
@@ -59,53 +88,41 @@ impl<W: Write + Seek> Writer<W> {
                 .is_none_or(|(last, _)| last.as_slice() < name.as_bytes())
         );
         let mut leaf = Leaf::default();
-        let mut children = Vec::new();
         for entry in entries {
             let (key, value) = entry?;
             let (key, value) = (key.as_ref(), value.as_ref());
             if !leaf.has_room(key, value) {
-                children.push(self.leaf(&mut leaf)?);
+                self.leaf(&mut leaf)?;
             }
             leaf.push(0, key, value);
         }
-        if leaf.count > 0 || children.is_empty() {
-            children.push(self.leaf(&mut leaf)?);
-        }
-        let root = self.branches(children)?;
+        self.leaf(&mut leaf)?;
+        let root = self.root()?;
         self.buckets.push((name.as_bytes().to_vec(), root));
         Ok(())
     }
 
-    /// Writes the root bucket, the freelist and the metas. Returns the file's length in bytes, a
-    /// multiple of the page size.
+    /// Writes the root bucket. Returns the head of the file.
     ///
     /// # Errors
     /// An I/O error. The file is then unusable.
-    pub fn finish(mut self) -> io::Result<u64> {
+    pub fn finish(mut self) -> io::Result<Head> {
         let mut leaf = Leaf::default();
-        let mut children = Vec::new();
         for (name, root) in std::mem::take(&mut self.buckets) {
             let header = bucket_header(root);
             if !leaf.has_room(&name, &header) {
-                children.push(self.leaf(&mut leaf)?);
+                self.leaf(&mut leaf)?;
             }
             leaf.push(BUCKET_ELEMENT, &name, &header);
         }
-        children.push(self.leaf(&mut leaf)?);
-        let root = self.branches(children)?;
+        self.leaf(&mut leaf)?;
+        let root = self.root()?;
         let pages = self.next_page;
-        self.out.seek(SeekFrom::Start(0))?;
-        self.out.write_all(&meta_page(0, root, pages))?;
-        self.out.write_all(&meta_page(1, root, pages))?;
-        let mut freelist = page_header(FREELIST_PAGE, FREELIST, 0, 0).to_vec();
-        freelist.resize(PAGE_BYTES, 0);
-        self.out.write_all(&freelist)?;
-        self.out.flush()?;
-        Ok(pages * PAGE_BYTES as u64)
+        Ok(Head { root, pages })
     }
 
-    /// Writes the collected leaf and clears it. Returns its first key and its page.
-    fn leaf(&mut self, leaf: &mut Leaf) -> io::Result<(Vec<u8>, u64)> {
+    /// Writes the collected leaf and clears it.
+    fn leaf(&mut self, leaf: &mut Leaf) -> io::Result<()> {
         let elements_bytes = leaf.elements.len();
         let mut body = Vec::with_capacity(elements_bytes + leaf.data.len());
         for (at, element) in leaf.elements.chunks_exact(ELEMENT_BYTES).enumerate() {
@@ -119,25 +136,41 @@ impl<W: Write + Seek> Writer<W> {
         let page = self.page(LEAF, leaf.count, &body)?;
         let first_key = std::mem::take(&mut leaf.first_key);
         *leaf = Leaf::default();
-        Ok((first_key, page))
+        self.add_child(0, (first_key, page))
     }
 
-    /// Writes the branch levels above `children` and returns the root's page.
-    fn branches(&mut self, mut children: Vec<(Vec<u8>, u64)>) -> io::Result<u64> {
-        while children.len() > 1 {
-            let mut parents = Vec::new();
-            let mut rest = children.as_slice();
-            while !rest.is_empty() {
-                let (now, later) = rest.split_at(fitting(rest));
-                parents.push((now[0].0.clone(), self.branch(now)?));
-                rest = later;
-            }
-            children = parents;
+    fn add_child(&mut self, level: usize, child: Child) -> io::Result<()> {
+        if self.levels.len() == level {
+            self.levels.push(Vec::new());
         }
-        Ok(children[0].1)
+        self.levels[level].push(child);
+        if self.levels[level].len() >= WAITING_CHILDREN {
+            self.add_parent(level)?;
+        }
+        Ok(())
     }
 
-    fn branch(&mut self, children: &[(Vec<u8>, u64)]) -> io::Result<u64> {
+    /// Writes a branch for the first pages that wait at `level`.
+    fn add_parent(&mut self, level: usize) -> io::Result<()> {
+        let waiting = &mut self.levels[level];
+        let mut children: Vec<_> = waiting.drain(..fitting(waiting)).collect();
+        let page = self.branch(&children)?;
+        self.add_child(level + 1, (children.swap_remove(0).0, page))
+    }
+
+    /// Writes the remaining branches of a bucket, which has a leaf, and returns its root's page.
+    fn root(&mut self) -> io::Result<u64> {
+        let mut level = 0;
+        while level + 1 < self.levels.len() || self.levels[level].len() > 1 {
+            while !self.levels[level].is_empty() {
+                self.add_parent(level)?;
+            }
+            level += 1;
+        }
+        Ok(std::mem::take(&mut self.levels)[level][0].1)
+    }
+
+    fn branch(&mut self, children: &[Child]) -> io::Result<u64> {
         let mut body = Vec::with_capacity(PAGE_BYTES);
         let mut data_at = children.len() * ELEMENT_BYTES;
         for (at, (key, page)) in children.iter().enumerate() {
@@ -201,7 +234,7 @@ impl Leaf {
 
 /// Returns how many of `children` one branch page takes. It takes at least two and never leaves a single one, because
 /// bbolt panics when it deletes below a branch with one child.
-fn fitting(children: &[(Vec<u8>, u64)]) -> usize {
+fn fitting(children: &[Child]) -> usize {
     let mut bytes = PAGE_HEADER_BYTES;
     let full = children.iter().position(|(key, _)| {
         bytes += ELEMENT_BYTES + key.len();

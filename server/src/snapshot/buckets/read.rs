@@ -190,6 +190,7 @@ fn lease(value: &[u8]) -> Option<(i64, LeaseInfo)> {
 mod tests {
     use std::fs::File;
     use std::io;
+    use std::os::unix::fs::FileExt as _;
 
     use keystead_mvcc::Row;
     use keystead_proto::etcdserverpb::AlarmType;
@@ -201,7 +202,10 @@ mod tests {
     fn written(facts: &Facts, rows: &[Row]) -> File {
         let file = tempfile::tempfile().expect("a file");
         let rows = rows.iter().cloned().map(Ok::<_, io::Error>);
-        write(&file, facts, rows).expect("written");
+        let mut pages = Vec::new();
+        let head = write(&mut pages, facts, rows).expect("written");
+        file.write_all_at(&[head.encode(), pages].concat(), 0)
+            .expect("written");
         file
     }
 

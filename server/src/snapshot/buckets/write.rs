@@ -1,7 +1,7 @@
 //! Writes the buckets of an etcd 3.6 snapshot file, so that `etcdutl` accepts the file and etcd starts from its restored
 //! data. All data are passed in: nothing here reads the store or a clock.
 
-use std::io::{self, Seek, Write};
+use std::io::{self, Write};
 
 use bytes::Bytes;
 use keystead_mvcc::{Revision, Row};
@@ -12,17 +12,17 @@ use prost::Message;
 use serde_json::json;
 
 use super::{Facts, LeaseRecord, bucket, key};
-use crate::snapshot::bolt::Writer;
+use crate::snapshot::bolt::{Head, Writer};
 
-/// Writes the file and returns its length in bytes. `rows` must be in ascending order of revision.
+/// Writes the file without its head, and returns that. `rows` must be in ascending order of revision.
 ///
 /// # Errors
 /// An error of `rows` or of writing. The file is then unusable.
 pub fn write(
-    out: impl Write + Seek,
+    out: impl Write,
     facts: &Facts,
     rows: impl Iterator<Item = io::Result<Row>>,
-) -> io::Result<u64> {
+) -> io::Result<Head> {
     let tables = &facts.tables;
     let alarms = tables
         .alarms
@@ -31,7 +31,7 @@ pub fn write(
     let leases = tables.leases.iter().map(|&(id, info)| lease(id, info));
     let rows =
         rows.map(|row| row.map(|row| (revision_key(row.revision, row.tombstone), row.payload)));
-    let mut file = Writer::create(out)?;
+    let mut file = Writer::new(out);
     file.bucket(bucket::ALARM, sorted(alarms))?;
     file.bucket(
         bucket::AUTH,

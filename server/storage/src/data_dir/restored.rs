@@ -111,7 +111,7 @@ impl RestoredDir {
     /// Completes the directory. The store in it must be durable and contain the log up to `position`.
     ///
     /// # Errors
-    /// [`DataDirError::Io`]. No data are lost.
+    /// [`DataDirError::Io`]. The directory is then complete, or a new restore may replace it.
     pub fn finish(mut self, position: u64) -> Result<(), DataDirError> {
         let (member, path) = (self.member(), self.path.clone());
         let fail = DataDirError::io(&path, "complete the restore");
@@ -119,11 +119,12 @@ impl RestoredDir {
             InstallMarker::of(&path).announce(position)?;
             File::create(member.join(RESTORED))?;
             format_file::write(&member, self.identity)?;
-            fs::rename(self.store(), member.join(STORE))?;
-            sync_dir(&member)
+            fs::rename(self.store(), member.join(STORE))
         };
         complete().map_err(&fail)?;
+        // From here on a member may start on the directory. A removal that failed halfway would leave it a part of the data.
         self.is_complete = true;
+        sync_dir(&member).map_err(&fail)?;
         match self.origin {
             Origin::Etcd => etcd_files::remove_database(&member).map_err(fail),
             Origin::Missing | Origin::Empty => Ok(()),

@@ -2,13 +2,16 @@
 //!
 //! One copy runs at a time, on a thread of its own, so flushes continue. An automatic copy must never cause harm: it makes
 //! way for a requested one, for a received snapshot and for the alarm NOSPACE, and it stops before the disk is full.
+//!
+//! Physical compaction waits for a copy. So it runs before the next one, and a copy makes way for it before the quota is
+//! reached.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use keystead_mvcc::{Copied, FlushError, Read as _};
+use keystead_mvcc::{CompactStep, Copied, FlushError, Read as _};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -28,6 +31,8 @@ pub(super) struct Defrag {
     running: Option<Running>,
     /// Requests that came during the running copy, which may lack their compaction. They share the next one.
     requests: Vec<Answer>,
+    /// Whether a compaction has waited for a copy, and has not finished since.
+    compaction_is_next: bool,
 }
 
 /// A copy in progress. Dropping it cancels the copy.
@@ -36,6 +41,8 @@ struct Running {
     /// Empty if the copy is automatic.
     requests: Vec<Answer>,
     cancelled: Arc<AtomicBool>,
+    /// What was left of the quota when a compaction began to wait for this copy.
+    quota_left_bytes: Option<u64>,
 }
 
 impl Drop for Running {
@@ -50,6 +57,7 @@ impl Defrag {
             schedule: Schedule::new(settings),
             running: None,
             requests: Vec::new(),
+            compaction_is_next: false,
         }
     }
 
@@ -113,20 +121,47 @@ impl Task {
         self.begin_copy(Vec::new(), self.spare_bytes());
     }
 
+    /// Takes note of a compaction step. Cancels the copy for which it waits once the writers have used half of what
+    /// was left of the quota, and begins the next copy once the compaction has had its turn.
+    pub(super) fn share_time_with_compaction(&mut self, step: &Result<CompactStep, FlushError>) {
+        match (step, &mut self.defrag.running) {
+            (Ok(CompactStep { blocked: true, .. }), Some(running)) => {
+                self.defrag.compaction_is_next = true;
+                let quota_bytes = self.options.quota_bytes.unwrap_or(u64::MAX);
+                let left_bytes = quota_bytes.saturating_sub(self.store.sizes().logical_bytes);
+                if left_bytes <= *running.quota_left_bytes.get_or_insert(left_bytes) / 2 {
+                    running.cancelled.store(true, Ordering::Relaxed);
+                }
+            }
+            // On a full disk a blocked compaction may wait for a flush that cannot succeed.
+            (Ok(step @ CompactStep { done: false, .. }), _)
+                if !(step.blocked && self.space.is_scarce()) => {}
+            _ => {
+                self.defrag.compaction_is_next = false;
+                self.begin_requested();
+            }
+        }
+    }
+
     /// Puts a finished copy in place, and reports the result.
     pub(super) fn finish_defragment(&mut self, copied: Result<Copied, FlushError>) {
         let Some(mut running) = self.defrag.running.take() else {
             return;
         };
-        let requests = std::mem::take(&mut running.requests);
-        let done = match copied {
-            // The store itself is unharmed, and the member must not end for work that it could have left undone.
-            Err(FlushError::Storage(error)) if requests.is_empty() => Err(io::Error::other(error)),
-            copied => io_result(copied.and_then(|it| self.flusher.finish_defragment(it))).map(drop),
-        };
+        let mut requests = std::mem::take(&mut running.requests);
+        let done = io_result(copied.and_then(|it| self.flusher.finish_defragment(it))).map(drop);
         self.metrics.defragmenting.set(0);
+        let cancelled = running.cancelled.load(Ordering::Relaxed);
         if requests.is_empty() {
-            self.count_automatic(&done, running.cancelled.load(Ordering::Relaxed));
+            self.count_automatic(&done, cancelled);
+        } else if cancelled && done.is_err() {
+            tracing::info!(
+                "the defragmentation begins again after a compaction that is more urgent"
+            );
+            self.defrag.requests.append(&mut requests);
+            self.defrag.requests.retain(|answer| !answer.is_closed());
+        } else if let Err(error) = &done {
+            tracing::warn!(%error, "failed to defragment");
         }
         if done.is_ok() {
             self.defrag.schedule.succeeded();
@@ -146,7 +181,8 @@ impl Task {
     }
 
     fn begin_requested(&mut self) {
-        if self.defrag.running.is_none() && !self.defrag.requests.is_empty() {
+        let defrag = &self.defrag;
+        if defrag.running.is_none() && !defrag.compaction_is_next && !defrag.requests.is_empty() {
             let requests = std::mem::take(&mut self.defrag.requests);
             self.begin_copy(requests, 0);
         }
@@ -159,6 +195,7 @@ impl Task {
             since: Instant::now(),
             requests,
             cancelled: cancelled.clone(),
+            quota_left_bytes: None,
         });
         self.metrics.defragmenting.set(1);
         let copy = self.flusher.begin_defragment();

@@ -94,6 +94,8 @@ pub struct Options {
     pub flush_bytes: u64,
     /// The space that the store may need to flush everything that may wait.
     pub reserve_bytes: u64,
+    /// The size of the store at which writes are refused, if there is one.
+    pub quota_bytes: Option<u64>,
     /// The interval of index checkpoints.
     pub checkpoint_interval: Duration,
     /// The pause between the steps of a physical compaction.
@@ -318,6 +320,7 @@ impl Task {
         }
         // The log may have grown since the last flush, and what waits now may need more space.
         self.space.reserve();
+        self.limit_long_reads();
         if bound <= self.flushed {
             // A flush does this too. An idle member must also give the space back.
             self.flusher.remove_retired();
@@ -347,8 +350,9 @@ impl Task {
             self.retention.all(self.flushed, log_bytes)
         } else if let Some(needed) = needed.or_else(|| self.host.oldest_needed()) {
             let store_bytes = self.store.sizes().in_use_bytes;
+            let room_bytes = self.space.room()();
             self.retention
-                .during_transfer(self.flushed, log_bytes, needed, store_bytes)
+                .during_transfer(self.flushed, log_bytes, needed, store_bytes, room_bytes)
         } else {
             self.retention.purgeable(self.flushed, log_bytes)
         };
@@ -364,10 +368,12 @@ impl Task {
         if matches!(step, Ok(CompactStep { deleted: 1.., .. })) {
             let steps = &self.metrics.compaction_steps;
             steps.observe_duration(began.elapsed());
+            self.limit_long_reads();
         }
+        self.share_time_with_compaction(&step);
         match step {
             Ok(CompactStep { done: true, .. }) => self.next_step = None,
-            // A reader still uses the rows, or they must be flushed first.
+            // A defragmentation copies the rows, or they must be flushed first.
             Ok(CompactStep { blocked: true, .. }) => {
                 self.flush_and_report().await;
                 self.next_step = Some(Instant::now() + FLUSH_SPACING);
@@ -394,6 +400,16 @@ impl Task {
         }
         if finished || self.next_step.is_none() {
             self.compacting_since = None;
+        }
+    }
+
+    fn limit_long_reads(&self) {
+        let ended = self.flusher.limit_long_reads(self.space.room()());
+        if ended > 0 {
+            tracing::warn!(
+                count = ended,
+                "ended snapshots or hashes that kept too much disk space from being reused"
+            );
         }
     }
 

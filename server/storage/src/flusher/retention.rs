@@ -41,15 +41,18 @@ impl Retention {
     }
 
     /// Like `purgeable`, while a member, a backup or a standby needs the entries from `needed` on. Without them it gets one
-    /// snapshot after another. The store's size is the bound: a longer log costs more than the next snapshot.
+    /// snapshot after another. The store's size is the bound: a longer log costs more than the next snapshot. The
+    /// log also never takes more than it leaves of `room_bytes`, the free space of the disk, beside its next segment.
     pub(super) fn during_transfer(
         &mut self,
         flushed: Position,
         log_bytes: u64,
         needed: Position,
         store_bytes: u64,
+        room_bytes: u64,
     ) -> Position {
-        let bound_bytes = self.keep_bytes + Self::TRANSFER_BYTES + store_bytes;
+        let spare_bytes = room_bytes.saturating_sub(self.step_bytes);
+        let bound_bytes = self.keep_bytes + spare_bytes.min(Self::TRANSFER_BYTES + store_bytes);
         self.advance(flushed, log_bytes, |position, later_bytes| {
             position > needed && later_bytes < bound_bytes
         })
@@ -120,19 +123,33 @@ mod tests {
     fn a_transfer_retains_the_log_until_it_outgrows_the_store() {
         let mut retention = Retention::new(100, 1, 0);
         let bound = 100 + Retention::TRANSFER_BYTES + 5000;
-        assert_eq!(retention.during_transfer(5, 10, 0, 5000), 0);
-        assert_eq!(retention.during_transfer(6, bound + 9, 0, 5000), 0);
-        assert_eq!(retention.during_transfer(7, bound + 10, 0, 5000), 5);
+        assert_eq!(retention.during_transfer(5, 10, 0, 5000, u64::MAX), 0);
+        assert_eq!(
+            retention.during_transfer(6, bound + 9, 0, 5000, u64::MAX),
+            0
+        );
+        assert_eq!(
+            retention.during_transfer(7, bound + 10, 0, 5000, u64::MAX),
+            5
+        );
         assert_eq!(retention.purgeable(8, bound + 110), 7);
+    }
+
+    #[test]
+    fn a_transfer_retains_no_more_of_the_log_than_the_disk_has_free() {
+        let mut retention = Retention::new(100, 1, 0);
+        assert_eq!(retention.during_transfer(5, 10, 0, 5000, 1000), 0);
+        assert_eq!(retention.during_transfer(6, 510, 0, 5000, 500), 0);
+        assert_eq!(retention.during_transfer(7, 610, 0, 5000, 400), 5);
     }
 
     #[test]
     fn a_reader_retains_only_the_entries_that_it_needs() {
         let mut retention = Retention::new(100, 1, 0);
-        assert_eq!(retention.during_transfer(5, 10, 4, 5000), 0);
-        assert_eq!(retention.during_transfer(9, 500, 4, 5000), 0);
-        assert_eq!(retention.during_transfer(12, 900, 8, 5000), 5);
-        assert_eq!(retention.during_transfer(13, 901, 13, 5000), 9);
+        assert_eq!(retention.during_transfer(5, 10, 4, 5000, u64::MAX), 0);
+        assert_eq!(retention.during_transfer(9, 500, 4, 5000, u64::MAX), 0);
+        assert_eq!(retention.during_transfer(12, 900, 8, 5000, u64::MAX), 5);
+        assert_eq!(retention.during_transfer(13, 901, 13, 5000, u64::MAX), 9);
     }
 
     #[test]
