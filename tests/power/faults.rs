@@ -102,7 +102,7 @@ async fn fail_and_check(errno: Errno, lasting: bool) {
 }
 
 /// Disarms all alarms, as an operator does when the disk has space again.
-async fn disarm(channel: &Channel) {
+pub(super) async fn disarm(channel: &Channel) {
     let raised = AlarmRequest::default().send(channel.clone()).await;
     for AlarmMember { member_id, alarm } in raised.expect("a healthy member answers").alarms {
         let disarm = AlarmRequest {

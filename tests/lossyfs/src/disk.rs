@@ -7,6 +7,8 @@ use std::ffi::{OsStr, OsString};
 use fuser::Errno;
 use rand::Rng;
 
+use crate::census::Census;
+
 /// A disk writes a sector completely or not at all.
 const SECTOR_BYTES: usize = 512;
 
@@ -30,6 +32,7 @@ pub struct Disk {
     next: u64,
     operations: u64,
     fault: Option<Fault>,
+    pub(crate) census: Census,
 }
 
 pub(crate) enum Node {
@@ -70,6 +73,7 @@ impl Default for Disk {
             next: ROOT + 1,
             operations: 0,
             fault: None,
+            census: Census::default(),
         }
     }
 }
@@ -138,6 +142,7 @@ impl Disk {
     ) -> Result<(), Errno> {
         self.count()?;
         let ino = self.lookup(parent, name)?;
+        self.census.renamed();
         let added = Some((new_name.to_owned(), ino));
         let removed = Some(name.to_owned());
         if parent == new_parent {
@@ -151,6 +156,9 @@ impl Disk {
                 removed,
                 added: None,
             });
+            // A rename is atomic, and each directory has a journal of its own.
+            self.dir(new_parent)?.sync();
+            self.dir(parent)?.sync();
         }
         Ok(())
     }
@@ -172,6 +180,9 @@ impl Disk {
     }
 
     pub(crate) fn sync(&mut self, ino: u64) -> Result<(), Errno> {
+        if let Node::Dir(_) = self.node(ino)? {
+            self.census.syncs_directory(self.operations);
+        }
         self.count()?;
         match self.nodes.get_mut(&ino).ok_or(Errno::ENOENT)? {
             Node::File(file) => file.sync(),
@@ -189,6 +200,14 @@ impl Disk {
 
     pub(crate) fn operations(&self) -> u64 {
         self.operations
+    }
+
+    /// Counts an operation that fails only in a sweep.
+    pub(crate) fn count_in_sweep(&mut self) -> Result<(), Errno> {
+        match self.census.counts_all {
+            true => self.count(),
+            false => Ok(()),
+        }
     }
 
     fn count(&mut self) -> Result<(), Errno> {

@@ -5,6 +5,7 @@
 //! cuts, mounts again and checks what the server still has. The file system can also delay syncs, hold reads and make operations
 //! fail.
 
+mod census;
 mod disk;
 mod held_reads;
 mod mount;

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use fuser::{
     BackgroundSession, BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem,
     FopenFlags, Generation, INodeNo, LockOwner, MountOption, OpenFlags, RenameFlags, ReplyAttr,
-    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyStatfs, ReplyWrite,
-    Request, TimeOrNow, WriteFlags,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs,
+    ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 use parking_lot::Mutex;
 
@@ -146,10 +146,9 @@ impl Filesystem for Lossy {
         reply: ReplyAttr,
     ) {
         let resized = size.map_or(Ok(()), |size| {
-            self.disk
-                .lock()
-                .file(ino.0)
-                .map(|file| file.resize(size as usize))
+            let mut disk = self.disk.lock();
+            disk.count_in_sweep()?;
+            disk.file(ino.0).map(|file| file.resize(size as usize))
         });
         match resized.and_then(|()| self.attributes(ino.0)) {
             Ok(attributes) => reply.attr(&TTL, &attributes),
@@ -184,6 +183,17 @@ impl Filesystem for Lossy {
             ),
             Err(errno) => reply.error(errno),
         }
+    }
+
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        match self.disk.lock().count_in_sweep() {
+            Ok(()) => reply.opened(FileHandle(0), FopenFlags::empty()),
+            Err(errno) => reply.error(errno),
+        }
+    }
+
+    fn opendir(&self, request: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+        self.open(request, ino, flags, reply);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -280,6 +290,9 @@ impl Filesystem for Lossy {
     ) {
         if mode != 0 {
             return reply.error(Errno::EOPNOTSUPP);
+        }
+        if let Err(errno) = self.disk.lock().count_in_sweep() {
+            return reply.error(errno);
         }
         let end = (offset + length) as usize;
         let grown = self.disk.lock().file(ino.0).map(|file| {
