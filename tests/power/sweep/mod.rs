@@ -5,7 +5,7 @@
 mod data;
 mod trial;
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -72,6 +72,13 @@ async fn a_failed_conversion_of_what_etcdutl_restored_loses_no_data() {
     let (server, data) = filled().await;
     let restored = server.directory().join("restored");
     assert!(restore(&etcdutl, &save(&server), &restored));
+    // etcd's log has a few records and then 64 MB of zeros, which each trial would copy.
+    for file in fs::read_dir(restored.join("member/wal")).expect("etcd's log") {
+        let file = File::options()
+            .write(true)
+            .open(file.expect("a file").path());
+        file.and_then(|file| file.set_len(64 << 10)).expect("cut");
+    }
     sweep_start(&restored, &data).await;
 }
 

@@ -13,22 +13,40 @@ use super::names::LOCK;
 
 /// Creates a directory and its missing parents, and syncs their parents, so that the directory survives a power cut.
 pub fn make(path: &Path) -> io::Result<()> {
-    let missing = path.ancestors().take_while(|above| !above.is_dir());
-    let made = missing.count();
-    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-    if made > 0 {
+    if make_level_by_level(path)? {
         overwrite_in_place(path);
     }
-    // Syncs at least one parent: an interrupted start may have created the directory without syncing it.
-    let parents = path.ancestors().skip(1).take(made.max(1));
-    for parent in parents {
-        let parent = match parent.as_os_str().is_empty() {
-            true => Path::new("."),
-            false => parent,
-        };
-        sync_dir(parent)?;
-    }
     Ok(())
+}
+
+/// Returns whether `path` was missing. Each level is synced before the next one is created. So an interrupted call leaves
+/// only the deepest directory without its sync, and the next call makes up for that.
+fn make_level_by_level(path: &Path) -> io::Result<bool> {
+    let parent = match path.parent() {
+        None => return Ok(false),
+        Some(_) if path == Path::new(".") => return Ok(false),
+        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
+        Some(parent) => parent,
+    };
+    if path.is_dir() {
+        use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
+        return match sync_dir(parent) {
+            // No earlier call can have created a directory there.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    PermissionDenied | ReadOnlyFilesystem | InvalidInput
+                ) =>
+            {
+                Ok(false)
+            }
+            synced => synced.map(|()| false),
+        };
+    }
+    make_level_by_level(parent)?;
+    // Another process may create it at the same time, which a recursive builder accepts.
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    sync_dir(parent).map(|()| true)
 }
 
 /// Whether there is a file, a directory or a link of this name. An error is not taken for absence.
