@@ -111,11 +111,17 @@ pub enum Failpoint {
     ReuseOlderRevision,
     /// A forked child drops a value that its parent created.
     DropInChild,
+    /// A source agrees to the promotion of a second standby.
+    HandOverTwice,
+    /// A standby does not store that its source has lost data.
+    ForgetLostSource,
+    /// A forced promotion during a load keeps the part that was loaded.
+    PromoteHalfLoaded,
 }
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 48] = [
+    pub const ALL: [Failpoint; 51] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -164,6 +170,9 @@ impl Failpoint {
         Failpoint::ReadBehindStore,
         Failpoint::ReuseOlderRevision,
         Failpoint::DropInChild,
+        Failpoint::HandOverTwice,
+        Failpoint::ForgetLostSource,
+        Failpoint::PromoteHalfLoaded,
     ];
 
     /// The value of the environment variable that enables it.
@@ -217,6 +226,9 @@ impl Failpoint {
             Failpoint::ReadBehindStore => "read_behind_store",
             Failpoint::ReuseOlderRevision => "reuse_older_revision",
             Failpoint::DropInChild => "drop_in_child",
+            Failpoint::HandOverTwice => "hand_over_twice",
+            Failpoint::ForgetLostSource => "forget_lost_source",
+            Failpoint::PromoteHalfLoaded => "promote_half_loaded",
         }
     }
 }

@@ -247,6 +247,7 @@ impl From<Refusal> for GrpcStatus {
             Refusal::HasOwnData
             | Refusal::OutOfOrder
             | Refusal::StillLoading
+            | Refusal::Conflict(_)
             | Refusal::NotDemotable => Self::new(FailedPrecondition, refusal.to_string()),
             Refusal::BumpTooLarge => Self::new(InvalidArgument, refusal.to_string()),
             Refusal::UserNameEmpty => Self::of(InvalidArgument, "etcdserver: user name is empty"),

@@ -4,15 +4,22 @@ use std::fmt;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use keystead_proto::internal::Promotion;
 
-/// Follows a source beside a member.
+/// Follows a source beside a member. Each call must limit its own time, because a promotion goes on when its client has
+/// left. Its error is the cause, for the operator.
 pub trait Follower: Send + Sync {
     /// How far this member is behind. Must not block.
     fn report(&self) -> Report;
 
-    /// Stops the source's writes, and returns when this member has applied all its changes. It must limit its own time,
-    /// because a promotion goes on when its client has left. The error says what state the source is in.
-    fn hand_over(&self) -> BoxFuture<'_, Result<HandedOver, String>>;
+    /// Compares this member with the source, and waits until it is close. Changes nothing. Returns warnings.
+    fn prepare(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>>;
+
+    /// Stops the source's writes, and returns when this member has all its changes and the source has committed itself.
+    fn hand_over(&self, promotion: Promotion) -> BoxFuture<'_, Result<HandedOver, String>>;
+
+    /// Lets the source continue if it was stopped for this aborted promotion. Returns warnings.
+    fn release(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>>;
 }
 
 /// The progress of a standby, for the RPC Status and the metrics.
@@ -26,13 +33,28 @@ pub struct Report {
     pub lag: Option<Duration>,
     /// Why the standby does not advance.
     pub problem: Option<String>,
+    /// Whether the source was a primary when it was last asked.
+    pub source_is_primary: bool,
+    /// The old source of a promoted cluster, if it accepts writes too.
+    pub rival: Option<Rival>,
+}
+
+/// Another primary with the same history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rival {
+    /// This cluster has taken over from it.
+    Older,
+    /// An operator has promoted or resumed it since this cluster took over.
+    Newer,
 }
 
 /// The source accepts no more writes, and the standby has all of them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HandedOver {
     /// Whether the source is an etcd that still runs, with the alarm that stopped its writes.
     pub source_alarmed: bool,
+    /// What the hand-over could not make sure of.
+    pub warnings: Vec<String>,
 }
 
 impl fmt::Debug for dyn Follower {

@@ -42,6 +42,7 @@ mod running_member;
 mod service;
 pub mod snapshot;
 pub mod standby;
+mod standing;
 mod task;
 #[cfg(test)]
 mod testing;

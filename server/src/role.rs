@@ -1,13 +1,16 @@
-//! What a member serves in each role of its cluster, and how calls that are already open learn of a change.
+//! What a member serves in each role of its cluster, how it changes the role, and how open calls learn of that.
 //!
 //! The replicated state refuses writes by itself. These checks keep them out of the log, and guard everything that does
 //! not go through it.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use keystead_proto::internal::Role;
+use keystead_proto::internal::role_step::Step;
+use keystead_proto::internal::{Record, RecordKind, Role, RoleChange, RoleStep};
 use keystead_state::Refusal;
+use prost::Message;
 use tokio::sync::watch;
 
 use crate::local_member::LocalMember;
@@ -19,6 +22,8 @@ pub(crate) enum Needs {
     Primary,
     /// It reads data that may be behind, which a standby has too.
     Data,
+    /// It reads one state, which a standby may also have while it loads a snapshot.
+    WholeState,
     /// It concerns the members, not the data.
     Nothing,
 }
@@ -41,7 +46,9 @@ impl LocalMember {
     /// [`Refusal::NotPrimary`].
     pub(crate) fn require_role(&self, needs: Needs) -> Result<(), Refusal> {
         match (self.role(), needs) {
-            (Role::Primary, _) | (Role::Standby, Needs::Data) | (_, Needs::Nothing) => Ok(()),
+            (Role::Primary, _) | (_, Needs::Nothing) => Ok(()),
+            (Role::Standby, Needs::Data | Needs::WholeState) => Ok(()),
+            (Role::Loading, Needs::WholeState) if self.reader.whole_revision().is_some() => Ok(()),
             (role, _) => Err(Refusal::NotPrimary(role)),
         }
     }
@@ -55,6 +62,39 @@ impl LocalMember {
         self.require_role(Needs::Primary)?;
         self.consensus.read_barrier().await?;
         self.require_role(Needs::Primary)
+    }
+
+    /// Demotes the cluster, or promotes it without a new timeline.
+    pub(crate) async fn change_role(&self, role: Role, bump_revision: u64) -> Result<(), Refusal> {
+        let role = role.into();
+        let change = RoleChange {
+            role,
+            bump_revision,
+        };
+        let record = own_record(RecordKind::RoleChange, &change);
+        self.consensus.propose_one(record).await.map(drop)
+    }
+
+    /// Proposes a step, and waits until this member has applied it.
+    pub(crate) async fn step(&self, step: Step) -> Result<(), Refusal> {
+        let record = own_record(RecordKind::RoleStep, &RoleStep { step: Some(step) });
+        self.consensus.propose_one(record).await.map(drop)
+    }
+
+    /// An id for a timeline. It is never 0.
+    pub(crate) fn random_id(&self) -> u64 {
+        // Every `RandomState` has new random keys.
+        RandomState::new().hash_one(self.headers.member_id()).max(1)
+    }
+}
+
+/// A record that the member makes in its own name.
+pub(crate) fn own_record(kind: RecordKind, message: &impl Message) -> Record {
+    Record {
+        kind: kind.into(),
+        payload: message.encode_to_vec().into(),
+        own: true,
+        ..Record::default()
     }
 }
 

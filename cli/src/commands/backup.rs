@@ -175,6 +175,8 @@ impl Restore {
             file,
             skip_hash_check: false,
             bump_revision,
+            keep_leases: self.member.keep_leases,
+            parent: None,
         };
         restore_member(program, config, what).await
     }

@@ -93,6 +93,9 @@ pub struct NewMember {
     /// Compact all revisions before the increased one. Needs --bump-revision
     #[arg(long)]
     mark_compacted: bool,
+    /// Let clients go on renewing their leases. Only safe if nothing was written after the restored state
+    #[arg(long)]
+    pub(super) keep_leases: bool,
 }
 
 impl Snapshot {
@@ -194,6 +197,8 @@ impl Restore {
             file: snapshot_file(file)?,
             skip_hash_check: self.skip_hash_check,
             bump_revision,
+            keep_leases: self.member.keep_leases,
+            parent: None,
         };
         restore_member(program, self.member.config(program)?, what).await
     }

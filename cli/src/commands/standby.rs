@@ -6,7 +6,10 @@ use clap::Subcommand;
 use keystead_client::bytes::Bytes;
 use keystead_client::relay::Relay;
 use keystead_client::{CallOptions, Client, Error, Kind, Outcome};
-use keystead_proto::replication::{DemoteRequest, PromoteRequest, StatusRequest, StatusResponse};
+use keystead_proto::replication::{
+    AbortRequest, AbortResponse, DemoteRequest, PromoteRequest, PromoteResponse, ResumeRequest,
+    StatusRequest, StatusResponse,
+};
 use prost::Message;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -16,9 +19,13 @@ use crate::output::answer::Answer;
 const STATUS: &str = "/keystead.replication.Replication/Status";
 const PROMOTE: &str = "/keystead.replication.Replication/Promote";
 const DEMOTE: &str = "/keystead.replication.Replication/Demote";
+const ABORT: &str = "/keystead.replication.Replication/Abort";
+const RESUME: &str = "/keystead.replication.Replication/Resume";
 
 /// The default time limit of a promotion. It exceeds the member's own limits, so that the member's error arrives first.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// The same for an abort, which calls the source a few times.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Shows the lag of a standby, and lets it take over from its source
 #[derive(Subcommand)]
@@ -36,7 +43,7 @@ The command is safe to repeat, and waits up to 15 minutes unless --command-timeo
 
 Example: keystead --endpoints 10.0.1.1:2379 standby promote")]
     Promote {
-        /// Do not contact the source, which must be gone. Its last writes may be lost
+        /// Do not wait for the source, which must be gone. Its last writes may be lost, and no lease can be renewed
         #[arg(long)]
         force: bool,
         /// With --force: add this to the revision, and compact all earlier ones. It must exceed the number of lost writes
@@ -54,6 +61,15 @@ If no other cluster has taken over, `keystead standby promote --force --bump-rev
 
 Example: keystead --endpoints 10.0.0.1:2379 standby demote")]
     Demote,
+    /// Ends a promotion that is under way or was interrupted, and lets the source accept writes again
+    #[command(after_help = "Example: keystead --endpoints 10.0.1.1:2379 standby abort")]
+    Abort,
+    /// Lets a standby follow a source that has lost data, or a superseded primary pass its health check again
+    #[command(after_help = "\
+The standby compares itself with a new snapshot, and may then delete the keys that the source lacks. Save a snapshot first.
+
+Example: keystead --endpoints 10.0.1.1:2379 standby resume")]
+    Resume,
 }
 
 impl Standby {
@@ -83,15 +99,34 @@ impl Standby {
                     bump_revision: if force { bump_revision } else { 0 },
                 };
                 let limit = context.explicit_timeout.unwrap_or(PROMOTION_TIMEOUT);
-                let promoted =
+                let promoted: PromoteResponse =
                     change(&context.client.with_deadline(limit), PROMOTE, request).await?;
+                warn(&promoted.warnings);
                 context.print(&Answer::Promoted(&promoted))
             }
             Standby::Demote => {
                 let demoted = change(&context.client, DEMOTE, DemoteRequest {}).await?;
                 context.print(&Answer::Demoted(&demoted))
             }
+            Standby::Abort => {
+                status(&context.client).await?;
+                let limit = context.explicit_timeout.unwrap_or(ABORT_TIMEOUT);
+                let client = context.client.with_deadline(limit);
+                let aborted: AbortResponse = change(&client, ABORT, AbortRequest {}).await?;
+                warn(&aborted.warnings);
+                context.print(&Answer::Aborted(&aborted))
+            }
+            Standby::Resume => {
+                let resumed = change(&context.client, RESUME, ResumeRequest {}).await?;
+                context.print(&Answer::Resumed(&resumed))
+            }
         }
+    }
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        anstream::eprintln!("Warning: {warning}");
     }
 }
 

@@ -9,7 +9,9 @@ use keystead_client::{
     Header, JobStatus, Leases, LockQueue, Members, PutResult, RangeResult, Role, Roles, Service,
     Status, TimeToLive, TxnResult, User, Users,
 };
-use keystead_proto::replication::{DemoteResponse, PromoteResponse, StatusResponse};
+use keystead_proto::replication::{
+    AbortResponse, DemoteResponse, PromoteResponse, ResumeResponse, StatusResponse,
+};
 use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
 
@@ -150,6 +152,10 @@ pub enum Answer<'a> {
     Promoted(&'a PromoteResponse),
     /// The result of `standby demote`.
     Demoted(&'a DemoteResponse),
+    /// The result of `standby abort`.
+    Aborted(&'a AbortResponse),
+    /// The result of `standby resume`.
+    Resumed(&'a ResumeResponse),
 }
 
 /// A message of a watch.

@@ -190,6 +190,8 @@ pub(super) fn write(
         | Answer::Standby(_)
         | Answer::Promoted(_)
         | Answer::Demoted(_)
+        | Answer::Aborted(_)
+        | Answer::Resumed(_)
         | Answer::Service(_)
         | Answer::Services(_) => {
             return Ok(Written::Unsupported);

@@ -134,6 +134,8 @@ pub(super) fn write(
         Answer::Standby(status) => standby::status_json(status),
         Answer::Promoted(promoted) => standby::promoted_json(promoted),
         Answer::Demoted(demoted) => standby::demoted_json(demoted),
+        Answer::Aborted(aborted) => standby::aborted_json(aborted),
+        Answer::Resumed(resumed) => standby::resumed_json(resumed),
     };
     writeln!(out, "{}", as_go_escapes(&text))?;
     Ok(Written::Yes)

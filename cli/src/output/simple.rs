@@ -95,6 +95,8 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Standby(status) => standby::status_lines(out, status)?,
         Answer::Promoted(promoted) => standby::promoted_lines(out, promoted)?,
         Answer::Demoted(demoted) => standby::demoted_line(out, demoted)?,
+        Answer::Aborted(aborted) => standby::aborted_line(out, aborted)?,
+        Answer::Resumed(resumed) => standby::resumed_line(out, resumed)?,
         Answer::LeaderMoved { from, to, .. } => {
             writeln!(out, "Leadership transferred from {from:x} to {to:x}")?
         }

@@ -165,6 +165,108 @@ pub struct RoleChange {
     #[prost(uint64, tag = "2")]
     pub bump_revision: u64,
 }
+/// The identity of a sequence of revisions. Each promotion and each restore begins a new timeline. Backups store it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Timeline {
+    /// The id of the first timeline. All its descendants share it.
+    #[prost(fixed64, tag = "1")]
+    pub history: u64,
+    /// A random number. 0 only in a restored store that no feed has read yet.
+    #[prost(fixed64, tag = "2")]
+    pub id: u64,
+    /// The parent comes first. The oldest ones are dropped beyond a limit.
+    #[prost(message, repeated, tag = "3")]
+    pub ancestors: ::prost::alloc::vec::Vec<Ancestor>,
+}
+/// An earlier timeline, and where its descendant left it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ancestor {
+    /// 0 for a source without timelines, such as etcd.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    /// The last revision that both have in common.
+    #[prost(int64, tag = "2")]
+    pub last_revision: i64,
+}
+/// One attempt of a standby to take over. The standby and its source each store how far it has come.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Promotion {
+    /// A random number, which becomes the id of the standby's new timeline.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(enumeration = "Stage", tag = "2")]
+    pub stage: i32,
+    /// The client URLs of the standby's members.
+    #[prost(string, repeated, tag = "3")]
+    pub client_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A step of a hand-over, or of a standby that protects its data.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RoleStep {
+    #[prost(oneof = "role_step::Step", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    pub step: ::core::option::Option<role_step::Step>,
+}
+/// Nested message and enum types in `RoleStep`.
+pub mod role_step {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Step {
+        /// At a standby: its promotion reaches this stage.
+        #[prost(message, tag = "1")]
+        Promotion(super::Promotion),
+        /// At a standby: the promotion with this id is over, and the source is not stopped for it.
+        #[prost(fixed64, tag = "2")]
+        ForgetPromotion(u64),
+        /// At a standby or a demoted cluster: it becomes a primary.
+        #[prost(message, tag = "3")]
+        TakeOver(super::TakeOver),
+        /// At a source: the promotion of a standby reaches this stage.
+        #[prost(message, tag = "4")]
+        Successor(super::Promotion),
+        /// At a standby: it keeps its data and follows nothing, for this reason.
+        #[prost(string, tag = "5")]
+        Hold(::prost::alloc::string::String),
+        /// An operator ends a hold, or overrules a forced successor. The value is ignored.
+        #[prost(bool, tag = "6")]
+        Resume(bool),
+        /// At a standby: a load begins, so the current revision is the last whole one. The value is ignored.
+        #[prost(bool, tag = "7")]
+        BeginLoad(bool),
+        /// At a standby: it follows this timeline from now on. Its id is 0 if the source has none.
+        #[prost(message, tag = "8")]
+        SourceTimeline(super::Timeline),
+    }
+}
+/// A promotion that begins a timeline.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOver {
+    /// The id of the new timeline. Without `force`, the promotion with this id must have begun.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(bool, tag = "2")]
+    pub force: bool,
+    /// As in RoleChange.
+    #[prost(uint64, tag = "3")]
+    pub bump_revision: u64,
+}
+/// What a cluster stores about its timeline and about changes of its role.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Lineage {
+    /// A standby has the timeline of its source.
+    #[prost(message, optional, tag = "1")]
+    pub timeline: ::core::option::Option<Timeline>,
+    /// The last promotion of a standby of this cluster.
+    #[prost(message, optional, tag = "2")]
+    pub successor: ::core::option::Option<Promotion>,
+    /// This standby's own promotion, until it is over.
+    #[prost(message, optional, tag = "3")]
+    pub promotion: ::core::option::Option<Promotion>,
+    /// Why this standby follows nothing. Empty if it may follow.
+    #[prost(string, tag = "4")]
+    pub hold: ::prost::alloc::string::String,
+    /// The last revision before the current load, at which the store is whole. 0 if there is none.
+    #[prost(int64, tag = "5")]
+    pub whole_revision: i64,
+}
 /// The type of a record's payload. Unless stated otherwise it is a message of etcdserverpb.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -223,6 +325,10 @@ pub enum RecordKind {
     Copy = 33,
     /// RoleChange, below
     RoleChange = 34,
+    /// Timeline, below: that of a primary that has none yet
+    Timeline = 35,
+    /// RoleStep, below
+    RoleStep = 36,
 }
 impl RecordKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -258,6 +364,8 @@ impl RecordKind {
             Self::Follow => "FOLLOW",
             Self::Copy => "COPY",
             Self::RoleChange => "ROLE_CHANGE",
+            Self::Timeline => "TIMELINE",
+            Self::RoleStep => "ROLE_STEP",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -290,6 +398,8 @@ impl RecordKind {
             "FOLLOW" => Some(Self::Follow),
             "COPY" => Some(Self::Copy),
             "ROLE_CHANGE" => Some(Self::RoleChange),
+            "TIMELINE" => Some(Self::Timeline),
+            "ROLE_STEP" => Some(Self::RoleStep),
             _ => None,
         }
     }
@@ -327,6 +437,47 @@ impl Role {
             "STANDBY" => Some(Self::Standby),
             "LOADING" => Some(Self::Loading),
             "DEMOTED" => Some(Self::Demoted),
+            _ => None,
+        }
+    }
+}
+/// How far a promotion has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Stage {
+    /// The standby compares itself with its source, which does not know of the promotion yet.
+    Checking = 0,
+    /// The source stops its writes. It may still continue, which ends the promotion.
+    Begun = 1,
+    /// The source has agreed for good. Only the standby can still abort.
+    Committed = 2,
+    /// The promotion never finishes, or an operator has overruled it.
+    Aborted = 3,
+    /// The standby was promoted without the source, and has told it later.
+    Forced = 4,
+}
+impl Stage {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Checking => "CHECKING",
+            Self::Begun => "BEGUN",
+            Self::Committed => "COMMITTED",
+            Self::Aborted => "ABORTED",
+            Self::Forced => "FORCED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CHECKING" => Some(Self::Checking),
+            "BEGUN" => Some(Self::Begun),
+            "COMMITTED" => Some(Self::Committed),
+            "ABORTED" => Some(Self::Aborted),
+            "FORCED" => Some(Self::Forced),
             _ => None,
         }
     }

@@ -4,6 +4,9 @@ pub struct ChangesRequest {
     /// Where to continue. If absent, the stream begins after the last applied entry.
     #[prost(message, optional, tag = "1")]
     pub after: ::core::option::Option<super::internal::Cursor>,
+    /// Whether a primary without a timeline begins one first, if all its members understand that.
+    #[prost(bool, tag = "2")]
+    pub identify: bool,
 }
 /// Consecutive changes of a source.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -22,6 +25,15 @@ pub struct Batch {
     /// The cluster id in the headers of the source's answers.
     #[prost(uint64, tag = "5")]
     pub cluster_id: u64,
+    /// The timeline of these changes. Absent if the source has none.
+    #[prost(message, optional, tag = "6")]
+    pub timeline: ::core::option::Option<super::internal::Timeline>,
+    /// Whether the source is demoted, so that another cluster may have newer revisions.
+    #[prost(bool, tag = "7")]
+    pub demoted: bool,
+    /// The standby that takes over or has done so. Absent if there is none, or if the source does not know it.
+    #[prost(message, optional, tag = "8")]
+    pub successor: ::core::option::Option<super::internal::Promotion>,
 }
 /// One log entry of Keystead, or whole revisions and other changes of etcd.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -40,7 +52,7 @@ pub struct Change {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
     #[prost(enumeration = "super::internal::Role", tag = "1")]
     pub role: i32,
@@ -55,9 +67,24 @@ pub struct StatusResponse {
     /// The time since the standby last had all changes of the source. Absent if that is not known.
     #[prost(uint64, optional, tag = "5")]
     pub lag_ms: ::core::option::Option<u64>,
-    /// Why the standby does not advance. Empty while it does.
+    /// What an operator must know, such as why the standby does not advance. Empty if all is well.
     #[prost(string, tag = "6")]
     pub problem: ::prost::alloc::string::String,
+    /// Absent if the cluster has none.
+    #[prost(message, optional, tag = "7")]
+    pub timeline: ::core::option::Option<super::internal::Timeline>,
+    /// The promotion of this standby, while it is under way or interrupted.
+    #[prost(message, optional, tag = "8")]
+    pub promotion: ::core::option::Option<super::internal::Promotion>,
+    /// The last promotion of a standby of this cluster, also if it was aborted.
+    #[prost(message, optional, tag = "9")]
+    pub successor: ::core::option::Option<super::internal::Promotion>,
+    /// Whether the standby keeps its data and follows nothing until Resume.
+    #[prost(bool, tag = "10")]
+    pub held: bool,
+    /// Whether this member knows that both its cluster and another one are primaries.
+    #[prost(bool, tag = "11")]
+    pub two_primaries: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DemoteRequest {}
@@ -79,7 +106,7 @@ pub struct PromoteRequest {
     #[prost(uint64, tag = "2")]
     pub bump_revision: u64,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PromoteResponse {
     /// The last revision that came from the source.
     #[prost(int64, tag = "1")]
@@ -90,6 +117,41 @@ pub struct PromoteResponse {
     /// Whether the source is an etcd that still runs, with the alarm that stopped its writes.
     #[prost(bool, tag = "3")]
     pub source_alarmed: bool,
+    /// What the promotion could not make sure of, such as that no other cluster accepts writes.
+    #[prost(string, repeated, tag = "4")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbortRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbortResponse {
+    /// False if no promotion was under way.
+    #[prost(bool, tag = "1")]
+    pub aborted: bool,
+    /// What the operator must still do.
+    #[prost(string, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeResponse {
+    /// False if there was nothing to end.
+    #[prost(bool, tag = "1")]
+    pub resumed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HandOverRequest {
+    #[prost(message, optional, tag = "1")]
+    pub promotion: ::core::option::Option<super::internal::Promotion>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HandOverResponse {
+    /// As in DemoteResponse. Both are 0 unless the source is demoted.
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
 }
 /// Generated client implementations.
 pub mod replication_client {
@@ -264,6 +326,76 @@ pub mod replication_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("keystead.replication.Replication", "Promote"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends the promotion of this standby, and lets its source accept writes again.
+        pub async fn abort(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AbortRequest>,
+        ) -> std::result::Result<tonic::Response<super::AbortResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/keystead.replication.Replication/Abort",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("keystead.replication.Replication", "Abort"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends the hold of a standby, or lets a primary disregard a standby that was promoted by force.
+        pub async fn resume(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ResumeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/keystead.replication.Replication/Resume",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("keystead.replication.Replication", "Resume"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Tells a source how far the promotion of its standby has come. Repeating it changes nothing. Fails with
+        /// FAILED_PRECONDITION if the source does not agree, and with UNIMPLEMENTED if one of its members is too old.
+        pub async fn hand_over(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HandOverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::HandOverResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/keystead.replication.Replication/HandOver",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("keystead.replication.Replication", "HandOver"));
             self.inner.unary(req, path, codec).await
         }
     }

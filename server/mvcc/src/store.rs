@@ -27,9 +27,14 @@ pub struct View {
 impl Store {
     /// A view at the published revision, for several reads that must agree with each other.
     pub fn view(&self) -> View {
+        self.view_at(self.current())
+    }
+
+    /// A view in which `revision` is the newest one. It must be published.
+    pub fn view_at(&self, revision: i64) -> View {
         View {
             store: self.clone(),
-            revision: self.current(),
+            revision,
         }
     }
 

@@ -63,6 +63,9 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     if !serializable && let Err(trouble) = member.consensus.check_disks().await {
         return Some(format!("DISK STALLED: {trouble}"));
     }
+    if !serializable && member.standing().is_superseded {
+        return Some("SUPERSEDED".to_owned());
+    }
     if !serializable && member.consensus.status().leader == 0 {
         return Some("RAFT NO LEADER".to_owned());
     }

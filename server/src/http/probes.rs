@@ -153,6 +153,9 @@ impl Check {
                 member
                     .require_role(Needs::Primary)
                     .map_err(|refusal| refusal.to_string())?;
+                if member.standing().is_superseded {
+                    return Err("another cluster has taken over".to_owned());
+                }
                 read(member, false).await.map_err(text)
             }
             Self::NonLearner if member.consensus.is_learner() => {

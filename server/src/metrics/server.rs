@@ -238,6 +238,8 @@ fn operation(kind: RecordKind) -> &'static str {
         RecordKind::Follow => "Follow",
         RecordKind::Copy => "Copy",
         RecordKind::RoleChange => "RoleChange",
+        RecordKind::Timeline => "Timeline",
+        RecordKind::RoleStep => "RoleStep",
         RecordKind::Authenticate => "Authenticate",
         RecordKind::AuthEnable => "AuthEnable",
         RecordKind::AuthDisable => "AuthDisable",

@@ -17,11 +17,16 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
         "1 for the role that the cluster has, 0 for the others.",
         roles,
     );
-    let follower = member.config.follower.as_ref();
-    let Some(follower) = follower.filter(|_| current != Role::Primary) else {
+    let standing = member.standing();
+    families.gauge(
+        "keystead_standby_two_primaries",
+        "1 while this member knows that both its cluster and another one with the same history accept writes.",
+        f64::from(u8::from(standing.two_primaries)),
+    );
+    if member.config.follower.is_none() || current == Role::Primary {
         return;
-    };
-    let report = follower.report();
+    }
+    let report = standing.report;
     families.gauges(
         "keystead_standby_lag_seconds",
         "The time since this member last had all changes of its source. Absent if that is not known.",
@@ -36,6 +41,6 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     families.gauge(
         "keystead_standby_stalled",
         "1 while this member knows why the standby does not advance. `keystead standby status` tells the reason.",
-        f64::from(u8::from(report.problem.is_some())),
+        f64::from(u8::from(standing.problem.is_some())),
     );
 }

@@ -266,6 +266,9 @@ impl Lease {
             &self.member.reader,
         );
         caller.permit(reader, |_, caller| reader.permit_lease_write(caller, id))?;
+        if reader.lease_is_ending(id) {
+            return Ok(LeaseKeepAliveResponse { header, id, ttl: 0 });
+        }
         let ttl = match self.renewals.renew(id).await? {
             Renewal::Alive { ttl_secs } => ttl_secs,
             _ => 0,

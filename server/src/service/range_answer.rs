@@ -70,15 +70,35 @@ fn encode(
     caller: &Caller,
     allowance: &mut Allowance,
 ) -> Result<Bytes, Refusal> {
-    let answer = range::within(member.reader.store(), request, allowance)?;
+    let answer = read(member, request, allowance)?;
     caller.still_permitted(&member.reader)?;
-    member.require_role(Needs::Data)?;
     let header = member.headers.at(answer.current);
     let length = body_bytes(Some(&header), &answer);
     let mut frame = BytesMut::with_capacity(PREFIX_BYTES + length);
     put_prefix(&mut frame, length);
     put_body(&mut frame, Some(&header), &answer);
     Ok(frame.freeze())
+}
+
+/// A standby that loads a snapshot answers from its last whole revision.
+fn read(
+    member: &LocalMember,
+    request: &RangeRequest,
+    allowance: &mut Allowance,
+) -> Result<RangeAnswer, Refusal> {
+    let store = member.reader.store();
+    if let Some(whole) = member.reader.whole_revision() {
+        let unspent = *allowance;
+        let answer = range::within(&store.view_at(whole), request, allowance);
+        // The end of the load compacts that revision.
+        if member.reader.whole_revision() == Some(whole) {
+            return answer;
+        }
+        *allowance = unspent;
+    }
+    let answer = range::within(store, request, allowance)?;
+    member.require_role(Needs::Data)?;
+    Ok(answer)
 }
 
 /// Whether the answer may have too many rows for the shard's thread. Only ranges without a small

@@ -32,7 +32,7 @@ type Serve = fn(&Services, Call);
 #[rustfmt::skip]
 static ROUTES: &[Route] = &[
     unary("/etcdserverpb.KV/Range", |s, call| s.kv.range(call))
-        .gateway(&["kv/range"]).operation(KvOperation::Range).on_learners().on_standbys(),
+        .gateway(&["kv/range"]).operation(KvOperation::Range).on_learners().on_whole_states(),
     unary("/etcdserverpb.KV/Put", |s, call| s.kv.put(call))
         .gateway(&["kv/put"]).proposes(Bulk).operation(KvOperation::Put),
     unary("/etcdserverpb.KV/DeleteRange", |s, call| s.kv.delete_range(call))
@@ -144,6 +144,12 @@ static ROUTES: &[Route] = &[
         .any_role(),
     unary("/keystead.replication.Replication/Promote", |s, call| serve(call, &s.replication, Replication::promote))
         .any_role(),
+    unary("/keystead.replication.Replication/Abort", |s, call| serve(call, &s.replication, Replication::abort))
+        .any_role(),
+    unary("/keystead.replication.Replication/Resume", |s, call| serve(call, &s.replication, Replication::resume))
+        .any_role(),
+    unary("/keystead.replication.Replication/HandOver", |s, call| serve(call, &s.replication, Replication::hand_over))
+        .any_role(),
 
     unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).any_role(),
     server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).any_role(),
@@ -225,6 +231,11 @@ impl Route {
 
     const fn on_standbys(mut self) -> Self {
         self.needs = Needs::Data;
+        self
+    }
+
+    const fn on_whole_states(mut self) -> Self {
+        self.needs = Needs::WholeState;
         self
     }
 

@@ -58,26 +58,28 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
 async fn take(member: &LocalMember, metadata: &Metadata) -> Result<(Snapshot, Turn), GrpcStatus> {
     member.require_root(metadata).await?;
     let turn = member.snapshot_turns.take().await;
+    let whole = whole_revision(member)?;
     member.consensus.flush().await.map_err(failed)?;
-    require_complete(member)?;
     let store = member.reader.store().clone();
     let term = member.consensus.status().term;
     let (answer, answered) = oneshot::channel();
     spawn_low_priority(move || {
-        let taken = Snapshot::take(&store, term, STORAGE_VERSION, || !answer.is_closed());
+        let taken = Snapshot::take(&store, term, whole, STORAGE_VERSION, || !answer.is_closed());
         // The client may have stopped waiting.
         answer.send((taken, turn)).ok();
     });
     let (taken, turn) = answered.await.map_err(|_| Refusal::Stopped)?;
-    require_complete(member)?;
+    if whole_revision(member)? != whole {
+        return Err(Refusal::StillLoading.into());
+    }
     Ok((taken.map_err(failed)?, turn))
 }
 
-/// The file of a half loaded store would restore without an error, and lack data.
-fn require_complete(member: &LocalMember) -> Result<(), Refusal> {
+/// The file of a half loaded store would restore without an error, and lack data. So it ends at the last whole revision.
+fn whole_revision(member: &LocalMember) -> Result<i64, Refusal> {
     match member.role() {
-        Role::Loading => Err(Refusal::StillLoading),
-        Role::Primary | Role::Standby | Role::Demoted => Ok(()),
+        Role::Loading => member.reader.whole_revision().ok_or(Refusal::StillLoading),
+        Role::Primary | Role::Standby | Role::Demoted => Ok(i64::MAX),
     }
 }
 

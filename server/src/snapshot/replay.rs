@@ -239,7 +239,7 @@ impl Replay {
     /// [`ReplayError::Io`].
     pub fn save(mut self, out: &mut impl io::Write) -> Result<Restored, ReplayError> {
         self.settle()?;
-        let snapshot = Snapshot::take(&self.store, 1, REPORTED_VERSION, || true)?;
+        let snapshot = Snapshot::take(&self.store, 1, i64::MAX, REPORTED_VERSION, || true)?;
         snapshot.write(io::BufWriter::with_capacity(WRITE_BYTES, out))?;
         let (revision, keys) = (self.revision, self.keys);
         Ok(Restored { revision, keys })
@@ -257,6 +257,7 @@ fn load(file: &Path, dir: &Path) -> Result<Restored, RestoreError> {
     });
     let what = Restore {
         file: file.to_owned(),
+        keep_leases: true,
         ..Restore::default()
     };
     let source = checked.map_err(|problem| problem.of(file))?;

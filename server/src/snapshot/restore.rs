@@ -17,6 +17,7 @@ use std::thread;
 use bytes::Bytes;
 use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row};
+use keystead_proto::internal::Timeline;
 use keystead_raft::first_applied_state;
 use keystead_storage::data_dir::{DataDirError, RestoredDir};
 
@@ -46,6 +47,11 @@ pub struct Restore {
     /// How much to increase the revision. All revisions before the new one are then compacted, so that clients do not take
     /// new revisions for those that the lost cluster has given them.
     pub bump_revision: u64,
+    /// Whether the leases can be renewed. That is safe only if no write was made after the snapshot: the holder of a lease
+    /// may rely on a key that the file lacks, such as that of a lock.
+    pub keep_leases: bool,
+    /// The timeline of the file's last revision, if it is known. Without it, the cluster begins a new history.
+    pub parent: Option<Timeline>,
 }
 
 /// What a restored member has.
@@ -150,9 +156,13 @@ pub(super) fn build(
     let mut store = NewStore::begin(dir, options)?;
     let last = copy_rows(&source.buckets, replaced, &mut store, &what.file)?;
     let mut cut = cut(&facts, last, &founding);
+    let further =
+        facts
+            .tables
+            .restore_entries(what.keep_leases, what.parent.as_ref(), cut.revision);
     store.rows(last_row(&mut cut, last, what.bump_revision)?)?;
     facts.tables.members = founding.initial_members;
-    store.finish(&cut, &facts.tables.entries())?;
+    store.finish(&cut, &[facts.tables.entries(), further].concat())?;
     let revision = cut.revision;
     Ok(Restored { revision, keys })
 }

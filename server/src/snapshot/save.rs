@@ -18,19 +18,22 @@ const READ_BYTES: usize = 1 << 20;
 /// The state of a store, ready to be written as a file.
 pub(crate) struct Snapshot {
     export: Export,
+    last: i64,
     facts: Facts,
     head: Head,
 }
 
 impl Snapshot {
     /// Takes everything that the store has flushed, and reads it once. To include all applied entries, flush first.
-    /// `term` is the current one, and `version` the etcd version of the file, such as `3.6.0`.
+    /// `term` is the current one, and `version` the etcd version of the file, such as `3.6.0`. Revisions above `last`
+    /// are left out.
     ///
     /// # Errors
     /// An error of reading the store, or that `is_wanted` has returned false.
     pub(crate) fn take(
         store: &Store,
         term: u64,
+        last: i64,
         version: &str,
         is_wanted: impl Fn() -> bool,
     ) -> io::Result<Self> {
@@ -43,13 +46,14 @@ impl Snapshot {
             tables: SnapshotTables::read(export.tables()).map_err(io::Error::other)?,
             version: version.to_owned(),
         };
-        let wanted = rows(&mut export).map(|row| match is_wanted() {
+        let wanted = rows(&mut export, last).map(|row| match is_wanted() {
             true => row,
             false => Err(io::ErrorKind::BrokenPipe.into()),
         });
         let head = buckets::write(io::sink(), &facts, wanted)?;
         Ok(Self {
             export,
+            last,
             facts,
             head,
         })
@@ -67,7 +71,7 @@ impl Snapshot {
     pub(crate) fn write(mut self, out: impl Write) -> io::Result<()> {
         let mut file = Digesting(out, Sha256::new());
         file.write_all(&self.head.encode())?;
-        let head = buckets::write(&mut file, &self.facts, rows(&mut self.export))?;
+        let head = buckets::write(&mut file, &self.facts, rows(&mut self.export, self.last))?;
         if head != self.head {
             return Err(io::Error::other(
                 "the store's file has changed under a read",
@@ -80,7 +84,7 @@ impl Snapshot {
 }
 
 /// Iterates over all rows of an export. An error ends the iteration.
-fn rows(export: &mut Export) -> impl Iterator<Item = io::Result<Row>> {
+fn rows(export: &mut Export, last: i64) -> impl Iterator<Item = io::Result<Row>> {
     export.resume_at(Revision::new(0, 0));
     let mut batch = Vec::new().into_iter();
     let mut ended = false;
@@ -103,6 +107,7 @@ fn rows(export: &mut Export) -> impl Iterator<Item = io::Result<Row>> {
             }
         }
     })
+    .take_while(move |row| !row.as_ref().is_ok_and(|row| row.revision.main > last))
 }
 
 fn unreadable(error: ReadError) -> io::Error {

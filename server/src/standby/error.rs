@@ -18,8 +18,7 @@ pub enum StandbyError {
     Alarm(&'static str),
     /// The snapshot ends before the store does. One from another member of the source may do.
     #[error(
-        "the source is at revision {snapshot}, behind this cluster's revision {store}; if the source has lost data, start \
-         the standby with empty data directories"
+        "the source's snapshot ends at revision {snapshot}, behind this cluster's revision {store}"
     )]
     Behind {
         /// The snapshot's revision.
@@ -27,12 +26,14 @@ pub enum StandbyError {
         /// The store's revision.
         store: i64,
     },
-    /// The snapshot has another history than the store, from about this revision on. Nothing was changed.
+    /// The source has another history than the store, from about this revision on. Nothing was changed.
     #[error(
-        "the source's history differs from this cluster's at revision {0}, as after a forced promotion or a restore; save a \
-         snapshot if you need this cluster's data, then start the standby with empty data directories"
+        "the source's history differs from this cluster's at revision {0}, as after a forced promotion or a restore"
     )]
     Contradicts(i64),
+    /// The source's timeline and the store's have no common ancestor. Nothing was changed.
+    #[error("the source was restored or replaced, so it has another history than this cluster")]
+    Unrelated,
     /// The source's records gave another revision here. A load of a snapshot repairs the store or refuses.
     #[error("the source's changes led to revision {store} here, and to revision {expected} there")]
     Diverged {

@@ -7,6 +7,7 @@
 //! replicated state refuses it anywhere else. So no change is applied twice, whichever member leads.
 
 mod error;
+mod history;
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -15,18 +16,23 @@ use std::{fs, io};
 
 use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::AlarmType;
-use keystead_proto::internal::{Copy as CopyRecord, Cursor, Follow, Record, RecordKind, Role};
+use keystead_proto::internal::role_step::Step;
+use keystead_proto::internal::{
+    Copy as CopyRecord, Cursor, Follow, Lineage, Promotion, RecordKind, Role, RoleStep, Stage,
+    Timeline,
+};
 use keystead_proto::replication::Batch;
-use keystead_state::{Format, Reader, Refusal, keep_known_fields};
-use prost::Message;
+use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
-pub use crate::follower::{Follower, HandedOver, Report};
+pub use crate::follower::{Follower, HandedOver, Report, Rival};
 pub use error::StandbyError;
+pub use history::Page;
 
 use crate::lease::{Lessor, Renewal, Renewals};
 use crate::local_member::LocalMember;
 use crate::low_priority::spawn_low_priority;
+use crate::role::own_record;
 use crate::snapshot::Difference;
 
 /// The folder for a snapshot of the source, in the data directory.
@@ -146,6 +152,11 @@ impl Standby {
         }
         let known = records.iter_mut().try_for_each(keep_known_fields);
         known.map_err(|error| Refusal::NotUnderstood(error.to_string().into()))?;
+        let term = member.consensus.status().term;
+        if batch.timeline.is_some() {
+            self.check_timeline(batch.timeline.as_ref())?;
+            adopt(&member, term, batch.timeline).await?;
+        }
         if has_changes {
             let follow = Follow {
                 after: Some(after),
@@ -154,7 +165,7 @@ impl Standby {
                 cluster_id: batch.cluster_id,
                 loading: false,
             };
-            propose(&member, member.consensus.status().term, &follow).await?;
+            propose(&member, term, &follow).await?;
         }
         let place = self.place();
         if place.role != Role::Standby || place.cursor != Some(end) {
@@ -170,16 +181,19 @@ impl Standby {
     /// Brings the store to the state of a snapshot file, after which the source's changes continue at `cursor`. The caller
     /// must have checked the file's digest.
     ///
-    /// Only rows above the store's revision enter the log. A standby goes on serving unless the file lacks some of them.
+    /// Only rows above the store's revision enter the log. If the file lacks some of them, the standby serves
+    /// only its last whole revision meanwhile.
     ///
     /// # Errors
-    /// [`StandbyError::Behind`] and [`StandbyError::Contradicts`]: nothing was changed. After the others, and if the future
-    /// is dropped, a part may have been loaded. The next load continues there, also with another file.
+    /// [`StandbyError::Behind`], [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`]: nothing was changed. After
+    /// the others, and if the future is dropped, a part may have been loaded. The next load continues there,
+    /// also with another file.
     pub async fn load(
         &self,
         file: &Path,
         cursor: Cursor,
         cluster_id: u64,
+        timeline: Option<Timeline>,
     ) -> Result<(), StandbyError> {
         let member = self.member()?;
         let term = member.consensus.status().term;
@@ -188,6 +202,7 @@ impl Standby {
         if before.role == Role::Primary && !self.reader.is_empty() {
             return Err(Refusal::HasOwnData.into());
         }
+        self.check_timeline(timeline.as_ref())?;
         let failed = |error| StandbyError::of_load(error, file);
         let (path, reader) = (file.to_owned(), self.reader.clone());
         let compared = spawn_low_priority(move || Difference::of(&path, reader));
@@ -201,6 +216,12 @@ impl Standby {
             loading: before.role != Role::Standby || difference.skips_revisions(),
             ..Follow::default()
         };
+        if follow.loading && matches!(before.role, Role::Standby | Role::Demoted) {
+            step_if_understood(&member, term, Step::BeginLoad(true)).await?;
+        }
+        // The last whole revision is served meanwhile, so its users stay until the end.
+        let keeps_users = follow.loading && self.reader.lineage().whole_revision > 0;
+        let mut tables = None;
         // Each record gets a cursor that no earlier record of this cluster had.
         let mut unfinished = Cursor {
             origin: UNFINISHED,
@@ -209,31 +230,81 @@ impl Standby {
         };
         let (sender, mut copies) = mpsc::channel(QUEUED_COPIES);
         let reading = spawn_low_priority(move || difference.send(&sender));
-        while let Some(copy) = copies.recv().await {
+        while let Some(mut copy) = copies.recv().await {
+            tables = tables.or(copy.tables.take_if(|_| keeps_users));
             unfinished.position += 1;
             advance(&mut follow, &copy, unfinished);
             propose(&member, term, &follow).await?;
+            // The first copy has no rows, and has made a new cluster a standby.
+            if unfinished.position == 1 {
+                adopt(&member, term, timeline.clone()).await?;
+            }
         }
-        let last = reading
+        let mut last = reading
             .await
             .map_err(|_| Refusal::Stopped)?
             .map_err(failed)?;
+        last.tables = tables;
         advance(&mut follow, &last, cursor);
         follow.loading = false;
         propose(&member, term, &follow).await
     }
 
-    /// The answer of HashKV at `revision`, and the compacted revision on which it depends.
+    /// Checks that the store has no revision that the source's timeline lacks. Passes if either has no timeline.
     ///
     /// # Errors
-    /// [`StandbyError::Refused`] if the store does not have the revision.
-    pub async fn hash(&self, revision: i64) -> Result<(u32, i64), StandbyError> {
-        let store = self.reader.store().clone();
-        let hashed = spawn_low_priority(move || store.hash_kv(revision)).await;
-        let hashed = hashed
-            .map_err(|_| Refusal::Stopped)?
-            .map_err(Refusal::from)?;
-        Ok((hashed.hash, hashed.compact_revision))
+    /// [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`].
+    pub fn check_timeline(&self, source: Option<&Timeline>) -> Result<(), StandbyError> {
+        let own = self.reader.timeline().filter(|_| !self.reader.is_empty());
+        let Some((own, source)) = own.as_ref().zip(source) else {
+            return Ok(());
+        };
+        match timeline::shared_revision(own, source) {
+            Some(shared) if shared >= self.reader.store().current() => Ok(()),
+            Some(shared) => Err(StandbyError::Contradicts(shared + 1)),
+            None => Err(StandbyError::Unrelated),
+        }
+    }
+
+    /// Stores that the standby must keep its data, until an operator decides.
+    ///
+    /// # Errors
+    /// [`StandbyError::Refused`] and [`StandbyError::Moved`]: it may not be stored.
+    pub async fn hold(&self, reason: String) -> Result<(), StandbyError> {
+        Ok(self.member()?.step(Step::Hold(reason)).await?)
+    }
+
+    /// Stores that a promotion never finishes.
+    ///
+    /// # Errors
+    /// As [`hold`](Self::hold). It is refused if the promotion has finished.
+    pub async fn abort_promotion(&self, mut promotion: Promotion) -> Result<(), StandbyError> {
+        promotion.set_stage(Stage::Aborted);
+        Ok(self.member()?.step(Step::Promotion(promotion)).await?)
+    }
+
+    /// Ends a promotion for which the source is not stopped.
+    ///
+    /// # Errors
+    /// As [`hold`](Self::hold).
+    pub async fn forget_promotion(&self, id: u64) -> Result<(), StandbyError> {
+        Ok(self.member()?.step(Step::ForgetPromotion(id)).await?)
+    }
+
+    /// The timeline, the promotion and the hold, as this member has applied them.
+    pub fn lineage(&self) -> Arc<Lineage> {
+        self.reader.lineage()
+    }
+
+    /// The cluster's timeline: that of its source, until it is promoted.
+    pub fn timeline(&self) -> Option<Timeline> {
+        self.reader.timeline()
+    }
+
+    /// The client URLs of all members.
+    pub fn client_urls(&self) -> Vec<String> {
+        let members = self.reader.members().into_iter();
+        members.flat_map(|member| member.client_urls).collect()
     }
 
     /// Renews a lease of a promoted cluster, as a client's keepalive does. Returns whether the lease was renewed.
@@ -256,6 +327,28 @@ impl Standby {
 
     fn member(&self) -> Result<Arc<LocalMember>, Refusal> {
         self.member.upgrade().ok_or(Refusal::Stopped)
+    }
+}
+
+/// Stores the source's timeline, before any of its rows.
+async fn adopt(member: &LocalMember, term: u64, timeline: Option<Timeline>) -> Result<(), Refusal> {
+    if timeline == member.reader.timeline() {
+        return Ok(());
+    }
+    step_if_understood(
+        member,
+        term,
+        Step::SourceTimeline(timeline.unwrap_or_default()),
+    )
+    .await
+}
+
+/// A standby with an older member goes on following, without what the step would protect.
+async fn step_if_understood(member: &LocalMember, term: u64, step: Step) -> Result<(), Refusal> {
+    let record = own_record(RecordKind::RoleStep, &RoleStep { step: Some(step) });
+    match member.consensus.propose_one_in_term(record, term).await {
+        Ok(_) | Err(Refusal::NotUnderstood(_)) => Ok(()),
+        Err(refusal) => Err(refusal),
     }
 }
 
@@ -288,14 +381,5 @@ async fn propose(member: &LocalMember, term: u64, follow: &Follow) -> Result<(),
             }
             Err(refusal) => return Err(refusal.into()),
         }
-    }
-}
-
-fn own_record(kind: RecordKind, message: &impl Message) -> Record {
-    Record {
-        kind: kind.into(),
-        payload: message.encode_to_vec().into(),
-        own: true,
-        ..Record::default()
     }
 }

@@ -5,6 +5,8 @@
 //! must not depend on a clock, random numbers, the order of a hash map or the free space of this member. Only an
 //! answer may differ between members: one that exceeds the member's memory is dropped after its record has run.
 
+mod roles;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,18 +15,17 @@ use keystead_proto::etcdserverpb::{
     AlarmResponse, AuthenticateResponse, CompactionResponse, DeleteRangeResponse,
     LeaseGrantResponse, LeaseRevokeResponse, PutResponse, TxnResponse,
 };
-use keystead_proto::internal::Role;
+use keystead_proto::internal::{Lineage, Role};
 
 use crate::alarm::{AlarmChange, Alarms, Effect};
-use crate::copy::Copied;
 use crate::cost_estimate::CostEstimate;
 use crate::error::{ApplyError, Fatal, OpenError};
 use crate::reader::{Reader, Shared};
-use crate::request::{Command, Follow, Request};
+use crate::request::{Command, Request};
 use crate::table::SOURCE_ALARM;
 use crate::{
     Allowance, AuthChange, Format, LeaseChange, Limits, Refusal, Requests, RoleState, alarm, auth,
-    compaction, delete_range, lease, put, quota, role, txn,
+    compaction, delete_range, lease, lineage, put, quota, txn,
 };
 
 /// What each answer may take, even if earlier records of its entry have used up the memory.
@@ -32,10 +33,13 @@ const SMALL_ANSWER_BYTES: usize = 16 << 10;
 
 /// The replicated state, for its only writer.
 pub struct State {
+    store: Store,
     writer: Writer,
     shared: Arc<Shared>,
     /// The role with the current entry. Readers get it when the entry is sealed.
     role_state: RoleState,
+    /// Likewise. It is shared with the readers until a record changes it.
+    lineage: Arc<Lineage>,
     source_alarms: Alarms,
     /// The memory for the answers of one entry.
     answer_bytes: usize,
@@ -115,8 +119,10 @@ impl State {
     pub fn open(store: Store, writer: Writer, limits: Limits) -> Result<(Self, Reader), OpenError> {
         let shared = Arc::new(Shared::load(&store)?);
         let state = Self {
+            store: store.clone(),
             writer,
             role_state: shared.role_state(),
+            lineage: shared.lineage(),
             source_alarms: Alarms::load(&store, SOURCE_ALARM)?,
             shared: shared.clone(),
             answer_bytes: limits.answer_bytes.unwrap_or(usize::MAX),
@@ -132,6 +138,7 @@ impl State {
     pub fn reload(&mut self, store: &Store) -> Result<(), OpenError> {
         self.shared.replace(Shared::load(store)?);
         self.role_state = self.shared.role_state();
+        self.lineage = self.shared.lineage();
         self.source_alarms = Alarms::load(store, SOURCE_ALARM)?;
         self.writer.reload();
         Ok(())
@@ -162,7 +169,7 @@ impl State {
         requests: Requests,
     ) -> Result<Applied, Fatal> {
         let mut changes = Changes::default();
-        let role_before = self.role_state;
+        let (role_before, lineage_before) = (self.role_state, self.lineage.clone());
         if requests.format > Format::FIRST {
             let mut members = self.shared.members.write();
             members.use_format(&mut self.writer, requests.format);
@@ -190,7 +197,15 @@ impl State {
         if let Some(role_state) = &role_state {
             role_state.store(&mut self.writer);
         }
+        let lineage_changed =
+            !Arc::ptr_eq(&self.lineage, &lineage_before) && self.lineage != lineage_before;
+        if lineage_changed {
+            lineage::store(&self.lineage, &mut self.writer);
+        }
         let sealed = self.writer.seal(position, applied);
+        if lineage_changed {
+            self.shared.publish_lineage(self.lineage.clone());
+        }
         if let Some(role_state) = role_state {
             self.shared.publish_role(role_state);
         }
@@ -357,7 +372,12 @@ impl State {
                 auth::manage(writer, &shared.auth, request, &mut changes.auth)?
             }
             // Services make these records only after their own checks, and never in a client's name.
-            Request::Follow(_) | Request::Copy(_) | Request::Promote { .. } | Request::Demote
+            Request::Follow(_)
+            | Request::Copy(_)
+            | Request::Promote { .. }
+            | Request::Demote
+            | Request::Timeline(_)
+            | Request::RoleStep(_)
                 if caller.is_some() && log == Log::Own =>
             {
                 return Err(Refusal::PermissionDenied.into());
@@ -366,103 +386,9 @@ impl State {
             Request::Copy(copied) => self.copy(*copied, changes)?,
             Request::Promote { bump_revision } => self.promote(bump_revision, position, changes)?,
             Request::Demote => self.demote(changes)?,
+            Request::Timeline(timeline) => self.identify(timeline),
+            Request::RoleStep(step) => self.step(step, position, changes)?,
         })
-    }
-
-    /// Applies changes of the source. Its records have the outcomes that they had there, because they meet the same
-    /// keys, leases, alarms and permissions.
-    fn follow(
-        &mut self,
-        follow: Follow,
-        position: u64,
-        changes: &mut Changes,
-    ) -> Result<Reply, ApplyError> {
-        let mut revision = self.writer.revision();
-        if self.role_state.role == Role::Primary
-            && !self.shared.is_empty(revision, &self.role_state)
-        {
-            return Err(Refusal::HasOwnData.into());
-        }
-        if follow.after != self.role_state.cursor {
-            return Err(Refusal::OutOfOrder.into());
-        }
-        for command in &follow.commands {
-            if let Request::Copy(copied) = &command.request {
-                revision = copied.revision_after(revision)?;
-            }
-        }
-        if follow.loading {
-            // Readers must not take a store whose users or leases have changed for a primary's.
-            self.role_state.role = Role::Loading;
-            self.shared.publish_role(self.role_state);
-        }
-        for command in follow.commands {
-            let unanswered = &mut Allowance::new(0);
-            let _as_at_the_source =
-                self.outcome(command, Log::Source, position, changes, unanswered)?;
-        }
-        self.role_state = RoleState {
-            role: if follow.loading {
-                Role::Loading
-            } else {
-                Role::Standby
-            },
-            cursor: follow.end,
-            demoted_at: None,
-            ..self.role_state
-        };
-        if follow.cluster_id != 0 {
-            self.role_state.cluster_id = follow.cluster_id;
-        }
-        Ok(self.done())
-    }
-
-    fn copy(&mut self, mut copied: Copied, changes: &mut Changes) -> Result<Reply, Refusal> {
-        copied.revision_after(self.writer.revision())?;
-        copied.write(&mut self.writer, &self.shared.lessor, &mut changes.leases);
-        if let Some((auth, alarms)) = copied.tables.take() {
-            auth.apply(&mut self.writer, &self.shared.auth, &mut changes.auth);
-            self.source_alarms.replace(&mut self.writer, &alarms);
-        }
-        changes.compacted = copied.compact(&mut self.writer).or(changes.compacted);
-        Ok(self.done())
-    }
-
-    /// Promoting a primary changes nothing, so a repeated record bumps only once.
-    fn promote(
-        &mut self,
-        bump: u64,
-        position: u64,
-        changes: &mut Changes,
-    ) -> Result<Reply, Refusal> {
-        match self.role_state.role {
-            Role::Primary => return Ok(self.done()),
-            Role::Loading => return Err(Refusal::StillLoading),
-            Role::Standby | Role::Demoted => {}
-        }
-        let source_revision = self.writer.revision();
-        if bump > 0 {
-            changes.compacted = Some(role::bump(&mut self.writer, bump)?);
-        }
-        lease::clear_checkpoints(&mut self.writer, &self.shared.lessor, &mut changes.leases);
-        self.source_alarms.replace(&mut self.writer, &[]);
-        self.role_state = RoleState {
-            role: Role::Primary,
-            promoted_at: position,
-            source_revision,
-            demoted_at: None,
-            ..self.role_state
-        };
-        Ok(self.done())
-    }
-
-    fn demote(&self, changes: &mut Changes) -> Result<Reply, Refusal> {
-        match self.role_state.role {
-            Role::Primary => changes.demotes = true,
-            Role::Demoted => {}
-            Role::Standby | Role::Loading => return Err(Refusal::NotDemotable),
-        }
-        Ok(self.done())
     }
 
     fn done(&self) -> Reply {

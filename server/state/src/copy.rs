@@ -131,7 +131,7 @@ fn check_row(row: &CopiedRow) -> Result<(), &'static str> {
     Ok(())
 }
 
-fn write_row(
+pub(crate) fn write_row(
     writer: &mut Writer,
     lessor: &Lessor,
     row: &CopiedRow,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use keystead_mvcc::Writer;
 use keystead_proto::etcdserverpb::request_op::Request as Operation;
 use keystead_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
+use keystead_proto::internal::role_step::Step;
 
 use crate::auth::CurrentAuth;
 use crate::lease::Lessor;
@@ -43,7 +44,12 @@ impl CostEstimate<'_> {
             }
             Request::Copy(copied) => copied.cost(self.lessor),
             Request::Promote { .. } => self.lessor.count(),
+            Request::RoleStep(Step::TakeOver(_)) => {
+                self.lessor.count() + self.writer.count(b"\0", b"\0")
+            }
             Request::Compaction(_)
+            | Request::Timeline(_)
+            | Request::RoleStep(_)
             | Request::Demote
             | Request::LeaseGrant(_)
             | Request::Alarm(_)

@@ -2,10 +2,10 @@
 
 use keystead_mvcc::ReadError;
 
-use crate::Refusal;
 use crate::format::NewerFormat;
 use crate::nesting::Undecodable;
 use crate::table::MalformedEntry;
+use crate::{Conflict, Refusal};
 
 /// The member must stop, because its state would differ from that of the others. The entry was not sealed.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +63,12 @@ pub(crate) enum ApplyError {
 impl From<Refusal> for ApplyError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
+    }
+}
+
+impl From<Conflict> for ApplyError {
+    fn from(conflict: Conflict) -> Self {
+        Self::Refused(conflict.into())
     }
 }
 

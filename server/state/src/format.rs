@@ -22,8 +22,10 @@ impl Format {
     const DOWNGRADES: Self = Self(2);
     /// Adds the records `Follow`, `Copy` and `RoleChange`, and the tables of a standby.
     pub const REPLICATION: Self = Self(3);
+    /// Adds the records `Timeline` and `RoleStep`, and the tables of the lineage and of ending leases.
+    pub const TIMELINES: Self = Self(4);
     /// The newest format that this release understands.
-    pub const NEWEST: Self = Self::REPLICATION;
+    pub const NEWEST: Self = Self::TIMELINES;
 
     /// The format with this number. An absent number, which reads as 0, stands for the first format.
     pub fn numbered(number: u32) -> Self {
@@ -40,8 +42,15 @@ impl Format {
         match record.kind() {
             RecordKind::Downgrade => Self::DOWNGRADES,
             RecordKind::Follow | RecordKind::Copy | RecordKind::RoleChange => Self::REPLICATION,
+            RecordKind::Timeline | RecordKind::RoleStep => Self::TIMELINES,
             _ => Self::FIRST,
         }
+    }
+
+    /// Whether the record may raise the format although a member was not reached. Roles change when machines fail, so they
+    /// must not wait for one. If that member is too old, it applies nothing and exits until it is upgraded.
+    pub fn may_pass_absent_members(record: &Record) -> bool {
+        matches!(record.kind(), RecordKind::RoleChange | RecordKind::RoleStep)
     }
 }
 

@@ -7,7 +7,11 @@
 //! table LEASE   key:   lease id, 8 bytes, big endian
 //!               value: version 1, 1 byte | time to live in seconds, 8 bytes, big endian
 //!                      version 2: the same | remaining seconds at the last checkpoint, 8 bytes, big endian
+//! table ENDING_LEASE   key:   lease id, 8 bytes, big endian
+//!                      value: 1, the version
 //! ```
+//! A lease is *ending* after writes were lost. Its holder may rely on a key that is gone, so it is not renewed any more.
+//!
 //! The keys of a lease are not stored here. Each key contains its lease, so the lists are rebuilt from the keys at
 //! start.
 
@@ -24,12 +28,14 @@ use keystead_proto::etcdserverpb::{
 use parking_lot::RwLock;
 
 use crate::header::header;
-use crate::table::{LEASE, MalformedEntry};
+use crate::table::{ENDING_LEASE, LEASE, MalformedEntry};
 use crate::{OpenError, Refusal};
 
 /// The versions of a value: without a checkpoint, and with one.
 const PLAIN: u8 = 1;
 const WITH_CHECKPOINT: u8 = 2;
+/// The value of an ending lease's entry: only its version.
+const ENDING: &[u8] = &[1];
 
 /// Keys that are copied before the lock is released, because the applier waits for it.
 const KEYS_PER_LOCK: usize = 256;
@@ -86,6 +92,17 @@ pub(crate) struct Lessor(RwLock<BTreeMap<i64, Lease>>);
 struct Lease {
     info: LeaseInfo,
     keys: BTreeSet<Box<[u8]>>,
+    is_ending: bool,
+}
+
+impl Lease {
+    fn new(info: LeaseInfo) -> Self {
+        Self {
+            info,
+            keys: BTreeSet::new(),
+            is_ending: false,
+        }
+    }
 }
 
 impl Lessor {
@@ -99,8 +116,14 @@ impl Lessor {
         let mut leases = BTreeMap::new();
         for (key, value) in store.table(LEASE)? {
             let (id, info) = decode_entry(&key, &value)?;
-            let keys = BTreeSet::new();
-            leases.insert(id, Lease { info, keys });
+            leases.insert(id, Lease::new(info));
+        }
+        for (key, value) in store.table(ENDING_LEASE)? {
+            let id = <[u8; 8]>::try_from(&key[..]).map(i64::from_be_bytes);
+            match id.ok().and_then(|id| leases.get_mut(&id)) {
+                Some(lease) if value == ENDING => lease.is_ending = true,
+                _ => return Err(MalformedEntry::new(ENDING_LEASE, &key).into()),
+            }
         }
         if !leases.is_empty() {
             store.metas_in(b"\0", b"\0", &mut |key, meta| {
@@ -115,6 +138,10 @@ impl Lessor {
 
     pub(crate) fn get(&self, id: i64) -> Option<LeaseInfo> {
         self.0.read().get(&id).map(|lease| lease.info)
+    }
+
+    pub(crate) fn is_ending(&self, id: i64) -> bool {
+        self.0.read().get(&id).is_some_and(|lease| lease.is_ending)
     }
 
     /// The keys of a lease, in order. Empty if the lease does not exist. Keys that change while this runs may or may
@@ -191,12 +218,7 @@ impl Lessor {
 
     /// Adds a lease. If it exists, it keeps its keys.
     fn insert(&self, id: i64, info: LeaseInfo) {
-        let keys = BTreeSet::new();
-        self.0
-            .write()
-            .entry(id)
-            .or_insert(Lease { info, keys })
-            .info = info;
+        self.0.write().entry(id).or_insert(Lease::new(info)).info = info;
     }
 
     /// Sets the remaining time of a lease. Returns the updated lease.
@@ -247,7 +269,7 @@ pub(crate) fn revoke(
     if lessor.get(request.id).is_none() {
         return Err(Refusal::LeaseNotFound);
     }
-    writer.set(LEASE, &request.id.to_be_bytes(), None);
+    unstore(writer, lessor, request.id);
     let mut txn = writer.begin();
     let mut keys = lessor.keys_after(request.id, None);
     if failpoint!(RemoveInOwnOrder) {
@@ -335,9 +357,24 @@ pub(crate) fn remove_unused(
     changes: &mut Vec<LeaseChange>,
 ) {
     if lessor.get(id).is_some() && lessor.key_count(id) == 0 {
+        unstore(writer, lessor, id);
         lessor.remove(id);
-        writer.set(LEASE, &id.to_be_bytes(), None);
         changes.push(LeaseChange::Revoked { id });
+    }
+}
+
+/// Marks all leases as ending. They keep their keys until they expire or are revoked.
+pub(crate) fn end_all(writer: &mut Writer, lessor: &Lessor) {
+    for (id, lease) in lessor.0.write().iter_mut() {
+        lease.is_ending = true;
+        writer.set(ENDING_LEASE, &id.to_be_bytes(), Some(ENDING));
+    }
+}
+
+fn unstore(writer: &mut Writer, lessor: &Lessor, id: i64) {
+    writer.set(LEASE, &id.to_be_bytes(), None);
+    if lessor.is_ending(id) {
+        writer.set(ENDING_LEASE, &id.to_be_bytes(), None);
     }
 }
 
@@ -356,6 +393,11 @@ fn encode(info: LeaseInfo) -> Vec<u8> {
 /// Encodes an entry of table LEASE: the table, key and value.
 pub(crate) fn encode_entry(id: i64, info: LeaseInfo) -> (Table, Vec<u8>, Vec<u8>) {
     (LEASE, id.to_be_bytes().to_vec(), encode(info))
+}
+
+/// Encodes an entry of table ENDING_LEASE.
+pub(crate) fn encode_ending(id: i64) -> (Table, Vec<u8>, Vec<u8>) {
+    (ENDING_LEASE, id.to_be_bytes().to_vec(), ENDING.to_vec())
 }
 
 /// Decodes an entry of table LEASE.

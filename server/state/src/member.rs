@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keystead_mvcc::{Store, Writer};
+use keystead_mvcc::{Store, Table, Writer};
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Downgrade;
 use prost::Message;
@@ -153,6 +153,12 @@ impl Members {
         self.downgrade_target = target.map(Arc::from);
         self.set_cluster_version(writer, downgrade.cluster_version.into());
     }
+}
+
+/// Encodes the entry with the cluster's format: the table, key and value.
+pub(crate) fn encode_format(format: Format) -> (Table, Vec<u8>, Vec<u8>) {
+    let number = format.number().to_be_bytes();
+    (CLUSTER, FORMAT_KEY.to_vec(), number.to_vec())
 }
 
 /// Decodes a cluster version, in the store or in the log. `None` if it is not valid UTF-8.

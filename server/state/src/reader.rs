@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use bytes::Bytes;
 use keystead_mvcc::{Read, Store};
 use keystead_proto::etcdserverpb::{AlarmMember, AlarmType, Member, TxnRequest};
-use keystead_proto::internal::Role;
+use keystead_proto::internal::{Lineage, Role, Timeline};
 use parking_lot::RwLock;
 
 use crate::alarm::{Alarms, Effect};
@@ -17,7 +17,7 @@ use crate::auth::{Authorizer, CurrentAuth, FIRST_REVISION};
 use crate::lease::Lessor;
 use crate::member::Members;
 use crate::table::ALARM;
-use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, RoleState};
+use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, RoleState, lineage};
 
 /// Reads the replicated state. Cheap to clone.
 #[derive(Clone)]
@@ -33,6 +33,7 @@ pub(crate) struct Shared {
     pub alarms: RwLock<Alarms>,
     pub members: RwLock<Members>,
     pub auth: CurrentAuth,
+    lineage: RwLock<Arc<Lineage>>,
     role_state: RwLock<RoleState>,
     /// A copy of the role in `role_state`, because every call reads it.
     role: AtomicI32,
@@ -42,6 +43,7 @@ impl Shared {
     pub(crate) fn load(store: &Store) -> Result<Self, OpenError> {
         let role_state = RoleState::load(store)?;
         Ok(Self {
+            lineage: RwLock::new(Arc::new(lineage::load(store)?)),
             role_state: RwLock::new(role_state),
             role: AtomicI32::new(role_state.role.into()),
             lessor: Lessor::load(store)?,
@@ -57,7 +59,16 @@ impl Shared {
         *self.alarms.write() = other.alarms.into_inner();
         *self.members.write() = other.members.into_inner();
         self.auth.replace(other.auth);
+        self.publish_lineage(other.lineage.into_inner());
         self.publish_role(other.role_state.into_inner());
+    }
+
+    pub(crate) fn lineage(&self) -> Arc<Lineage> {
+        self.lineage.read().clone()
+    }
+
+    pub(crate) fn publish_lineage(&self, lineage: Arc<Lineage>) {
+        *self.lineage.write() = lineage;
     }
 
     pub(crate) fn role_state(&self) -> RoleState {
@@ -123,6 +134,11 @@ impl Reader {
         self.shared.lessor.keys(id)
     }
 
+    /// Whether a lease dates from before writes were lost, so that it must not be renewed.
+    pub fn lease_is_ending(&self, id: i64) -> bool {
+        self.shared.lessor.is_ending(id)
+    }
+
     /// All leases, by id.
     pub fn leases(&self) -> Vec<(i64, LeaseInfo)> {
         self.shared.lessor.all()
@@ -168,6 +184,22 @@ impl Reader {
     /// The role, and how the cluster came to have it. It changes after the revisions of the same entry are readable.
     pub fn role_state(&self) -> RoleState {
         self.shared.role_state()
+    }
+
+    /// The timeline, the hand-over and a standby's hold. It changes just before the role of the same entry.
+    pub fn lineage(&self) -> Arc<Lineage> {
+        self.shared.lineage()
+    }
+
+    /// The cluster's timeline, or on a standby that of its source.
+    pub fn timeline(&self) -> Option<Timeline> {
+        self.lineage().timeline.clone().filter(|it| it.id != 0)
+    }
+
+    /// While a standby loads a snapshot, the last revision at which its store is whole, if it has one.
+    pub fn whole_revision(&self) -> Option<i64> {
+        let revision = (self.role() == Role::Loading).then(|| self.lineage().whole_revision);
+        revision.filter(|revision| *revision > 0)
     }
 
     /// Whether the cluster is a primary without any data. It may still become a standby.

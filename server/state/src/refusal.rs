@@ -160,6 +160,9 @@ pub enum Refusal {
     /// The revision would be too large after the bump.
     #[error("the revision bump is too large")]
     BumpTooLarge,
+    /// A change of the role does not fit the hand-over that the cluster takes part in.
+    #[error(transparent)]
+    Conflict(#[from] Conflict),
 
     // Errors of the cluster or of this member.
     /// The alarm NOSPACE is raised. Compact, defragment, then disarm it.
@@ -229,6 +232,34 @@ pub enum Refusal {
     /// The member is stopping. A write may or may not be applied.
     #[error("the member is stopping")]
     Stopped,
+}
+
+/// Why a cluster refuses a step of a hand-over. The texts say what to do.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Conflict {
+    /// The source has another successor, with these client URLs.
+    #[error(
+        "the source has handed over to the cluster at {0}; if that is still a standby, run `keystead standby abort` \
+         there, and if it is gone, use `keystead standby promote --force` with a revision bump"
+    )]
+    HandedOver(std::sync::Arc<str>),
+    /// The promotion never finishes.
+    #[error("the promotion has ended: it was aborted, or its source was allowed to continue")]
+    Ended,
+    /// The source may still be stopped for an aborted promotion.
+    #[error(
+        "an aborted promotion has not released the source yet; repeat `keystead standby abort`"
+    )]
+    Aborting,
+    /// The standby keeps data that its source lacks.
+    #[error("the standby keeps data that its source lacks; `keystead standby status` tells more")]
+    Held,
+    /// The cluster is a primary, or demoted.
+    #[error("the cluster is not a standby; a promotion that has finished cannot be aborted")]
+    NotStandby,
+    /// The cluster is a standby.
+    #[error("the source is a standby itself")]
+    NotSource,
 }
 
 impl From<ReadError> for Refusal {

@@ -6,8 +6,9 @@ use keystead_proto::etcdserverpb::{
     AlarmRequest, CompactionRequest, DeleteRangeRequest, LeaseCheckpointRequest, LeaseGrantRequest,
     LeaseRevokeRequest, Member, PutRequest, TxnRequest,
 };
+use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
-    self, Authenticate, Cursor, Downgrade, Record, RecordKind, Role, RoleChange,
+    self, Authenticate, Cursor, Downgrade, Record, RecordKind, Role, RoleChange, RoleStep, Timeline,
 };
 use prost::Message;
 
@@ -61,6 +62,8 @@ pub(crate) enum Request {
     Copy(Box<Copied>),
     Promote { bump_revision: u64 },
     Demote,
+    Timeline(Timeline),
+    RoleStep(Step),
 }
 
 /// A decoded `Follow`.
@@ -94,7 +97,9 @@ impl Request {
             | Self::LogIn(_)
             | Self::Follow(_)
             | Self::Promote { .. }
-            | Self::Demote => false,
+            | Self::Demote
+            | Self::Timeline(_)
+            | Self::RoleStep(_) => false,
         }
     }
 }
@@ -234,6 +239,11 @@ pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Req
                 Ok(Role::Demoted) => Request::Demote,
                 _ => return Err(invalid(record, "it neither promotes nor demotes")),
             }
+        }
+        RecordKind::Timeline => Request::Timeline(decode(record, inspect)?),
+        RecordKind::RoleStep => {
+            let RoleStep { step } = decode(record, inspect)?;
+            Request::RoleStep(step.ok_or_else(|| invalid(record, "it has no step"))?)
         }
         RecordKind::Unspecified => return Err(Fatal::UnknownKind(record.kind)),
     })

@@ -1,7 +1,7 @@
 //! The cluster's role, and where a standby is in the changes of its source.
 //!
 //! ```text
-//! never written ─► LOADING ◄─► STANDBY ─► PRIMARY ◄─► DEMOTED ─► LOADING
+//! never written ─► LOADING ◄─► STANDBY ─► PRIMARY ◄─► DEMOTED ─► LOADING ─► PRIMARY, by force
 //!
 //! table CLUSTER_ROLE   key:   "state"; absent in a cluster that has always been a primary
 //!                      value: version 1, 1 byte | role, 1 byte | cluster id | promoted at | source revision |
@@ -84,10 +84,7 @@ impl RoleState {
 /// from which [`crate::load`] tells that a cluster with later revisions has another history.
 pub(crate) fn bump(writer: &mut Writer, revisions: u64) -> Result<i64, Refusal> {
     let before = writer.revision();
-    let after = before.checked_add_unsigned(revisions);
-    let after = after
-        .filter(|after| *after <= MAX_REVISION)
-        .ok_or(Refusal::BumpTooLarge)?;
+    let after = bumped(before, revisions)?;
     let row = KeyValueRef {
         mod_revision: before,
         ..KeyValueRef::default()
@@ -95,4 +92,12 @@ pub(crate) fn bump(writer: &mut Writer, revisions: u64) -> Result<i64, Refusal> 
     writer.copy(Revision::new(after, 0), false, &row);
     writer.compact(after)?;
     Ok(after)
+}
+
+/// The revision after a bump.
+pub(crate) fn bumped(revision: i64, revisions: u64) -> Result<i64, Refusal> {
+    let after = revision.checked_add_unsigned(revisions);
+    after
+        .filter(|after| *after <= MAX_REVISION)
+        .ok_or(Refusal::BumpTooLarge)
 }

@@ -6,11 +6,12 @@
 use keystead_mvcc::{Table, TableEntry};
 use keystead_proto::authpb::{Role, User};
 use keystead_proto::etcdserverpb::{AlarmMember, Member};
+use keystead_proto::internal::{Lineage, Timeline};
 use prost::Message;
 
 use crate::auth::AuthEntry;
-use crate::table::{ALARM, AUTH, LEASE, MEMBER, MalformedEntry, ROLE, USER};
-use crate::{LeaseInfo, alarm, auth, lease};
+use crate::table::{ALARM, AUTH, LEASE, LINEAGE, MEMBER, MalformedEntry, ROLE, USER};
+use crate::{Format, LeaseInfo, alarm, auth, lease, lineage, member, timeline};
 
 /// The contents of the small tables.
 #[derive(Clone, Debug, PartialEq)]
@@ -101,12 +102,38 @@ impl SnapshotTables {
             .chain(members)
             .chain(users)
             .chain(roles);
-        let entry = |(table, key, value): (Table, Vec<u8>, Vec<u8>)| TableEntry {
-            table,
-            key: key.into(),
-            value: value.into(),
-        };
         entries.chain(auth).map(entry).collect()
+    }
+
+    /// Encodes the further entries of a store that is restored at `revision`: its leases are ending unless it may
+    /// `keep_leases`, and its timeline leaves `parent`. The members must be equal, so the timeline gets its id later.
+    pub fn restore_entries(
+        &self,
+        keep_leases: bool,
+        parent: Option<&Timeline>,
+        revision: i64,
+    ) -> Vec<TableEntry> {
+        let ending = self.leases.iter().filter(|_| !keep_leases);
+        let mut entries = Vec::from_iter(ending.map(|(id, _)| lease::encode_ending(*id)));
+        if parent.is_some() {
+            let lineage = Lineage {
+                timeline: Some(timeline::branch(parent, 0, revision)),
+                ..Lineage::default()
+            };
+            entries.push((LINEAGE, lineage::KEY.to_vec(), lineage::encode(&lineage)));
+        }
+        if !entries.is_empty() {
+            entries.push(member::encode_format(Format::TIMELINES));
+        }
+        entries.into_iter().map(entry).collect()
+    }
+}
+
+fn entry((table, key, value): (Table, Vec<u8>, Vec<u8>)) -> TableEntry {
+    TableEntry {
+        table,
+        key: key.into(),
+        value: value.into(),
     }
 }
 

@@ -26,6 +26,10 @@ pub(crate) const CLUSTER: Table = Table(10);
 pub(crate) const CLUSTER_ROLE: Table = Table(11);
 /// The alarms of a standby's source: see [`crate::alarm`].
 pub(crate) const SOURCE_ALARM: Table = Table(12);
+/// The timeline and the hand-over: see [`crate::lineage`].
+pub(crate) const LINEAGE: Table = Table(13);
+/// The leases that cannot be renewed: see [`crate::lease`].
+pub(crate) const ENDING_LEASE: Table = Table(14);
 
 /// An entry of a small table cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use keystead_client::relay::{Relay, RelayedChanges};
 use keystead_client::{Code, Error};
-use keystead_proto::internal::Cursor;
+use keystead_proto::internal::{Cursor, Timeline};
 use keystead_proto::replication::{Batch, ChangesRequest};
 use tokio::time::timeout;
 
@@ -62,6 +62,11 @@ impl Log {
 
     pub(crate) fn stream(&self) -> Option<&RelayedChanges> {
         self.stream.as_ref()
+    }
+
+    /// The timeline at the place that [`seek`](Self::seek) has found.
+    pub(crate) fn timeline(&self) -> Option<Timeline> {
+        self.unread.as_ref()?.timeline.clone()
     }
 
     /// Continues at `position`, where the source had `revision`. Returns the cursor there and the source's cluster id.
@@ -129,7 +134,14 @@ impl Log {
     async fn receive(&mut self, after: Option<Cursor>) -> Result<Batch, Error> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
-            None => self.relay.changes(&ChangesRequest { after }).await?,
+            None => {
+                self.relay
+                    .changes(&ChangesRequest {
+                        after,
+                        identify: true,
+                    })
+                    .await?
+            }
         };
         let problem = match timeout(self.patience.limit(), stream.batch()).await {
             Ok(Ok(Some(batch))) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keystead_client::relay::{Relay, StreamEndpoint};
 use keystead_client::{self as client, CallOptions, Client};
-use keystead_proto::internal::Cursor;
+use keystead_proto::internal::{Cursor, Timeline};
 use keystead_server::snapshot::{FileCut, cut};
 
 use crate::error::FeedError;
@@ -33,7 +33,7 @@ pub enum Kind {
 }
 
 /// A snapshot that was saved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
     /// The place in the source's changes at which the file ends.
     pub cursor: Cursor,
@@ -41,6 +41,8 @@ pub struct Snapshot {
     pub revision: i64,
     /// The cluster id in the headers of the source's answers.
     pub cluster_id: u64,
+    /// The source's timeline, if it has one.
+    pub timeline: Option<Timeline>,
 }
 
 impl Source {
@@ -95,6 +97,7 @@ impl Source {
             cursor,
             revision: cut.revision,
             cluster_id,
+            timeline: log.timeline(),
         };
         Ok((snapshot, Feed::of_log(log)))
     }
@@ -110,6 +113,7 @@ impl Source {
             cursor: history.cursor(),
             revision: cut.revision,
             cluster_id,
+            timeline: None,
         };
         Ok((snapshot, Feed::of_history(history)))
     }

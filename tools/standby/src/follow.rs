@@ -21,7 +21,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
 /// Follows the source whenever the member leads a cluster that does so. Runs until the future is dropped.
 pub(crate) async fn run(member: &Member, source: &feed::Source) {
-    let is_due = || member.standby.leads() && member.follows();
+    let is_due = || member.standby.leads() && member.follows() && !member.is_held();
     whenever(is_due, || Leader::new(member, source).run()).await;
 }
 
@@ -50,6 +50,16 @@ impl<'a> Leader<'a> {
             if !matches!(problem, Problem::Standby(StandbyError::Moved)) {
                 self.member.progress.lock().feed.set(Some(&problem));
             }
+            if problem.is_loss() {
+                return self.hold(&problem).await;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Stores the finding, because the source may later hide its loss by a compaction. Nothing is applied meanwhile.
+    async fn hold(&self, loss: &Problem) {
+        while self.member.standby.hold(loss.to_string()).await.is_err() {
             sleep(PAUSE).await;
         }
     }
@@ -64,13 +74,13 @@ impl<'a> Leader<'a> {
             }
         };
         loop {
-            let reason = self.apply(feed).await?;
+            let reason = self.apply(feed, is_etcd).await?;
             feed = self.load(&reason).await?;
         }
     }
 
     /// Applies batches until a snapshot is needed, and returns why.
-    async fn apply(&self, mut feed: Feed) -> Result<String, Problem> {
+    async fn apply(&self, mut feed: Feed, is_etcd: bool) -> Result<String, Problem> {
         let Member {
             standby,
             progress,
@@ -94,7 +104,11 @@ impl<'a> Leader<'a> {
             };
             let batch = match next {
                 Ok(batch) => batch,
-                // The standby may have the only copy of the lost changes.
+                Err(FeedError::NeedsSnapshot(Why::Restored))
+                    if self.has_later_timeline(is_etcd).await =>
+                {
+                    return Ok("the source has a later timeline".to_owned());
+                }
                 Err(FeedError::NeedsSnapshot(Why::Restored)) => return Err(Problem::Restored),
                 Err(FeedError::NeedsSnapshot(why)) => return Ok(why.to_string()),
                 Err(error) => {
@@ -115,10 +129,20 @@ impl<'a> Leader<'a> {
         }
     }
 
+    /// A successor has another log, which may look like that of a restored source.
+    async fn has_later_timeline(&self, is_etcd: bool) -> bool {
+        let Some(own) = self.member.standby.timeline().filter(|_| !is_etcd) else {
+            return false;
+        };
+        let checked = self.member.check_history(is_etcd).await;
+        matches!(checked, Ok(Some(source)) if source.id != own.id)
+    }
+
     /// Brings the standby to the state of a new snapshot, and returns the feed that continues there.
     async fn load(&mut self, reason: &str) -> Result<Feed, Problem> {
         sleep_until(self.next_snapshot.into()).await;
-        self.member.check_source().await?;
+        let is_etcd = self.member.check_source().await?.is_etcd;
+        self.member.check_history(is_etcd).await?;
         info!(reason, "taking a snapshot of the source");
         let loaded = self.save_and_load().await;
         self.snapshot_pause = match loaded {
@@ -135,7 +159,12 @@ impl<'a> Leader<'a> {
         let (snapshot, feed) = self.source.snapshot(&file.0).await?;
         self.member.check_cluster(snapshot.cluster_id)?;
         standby
-            .load(&file.0, snapshot.cursor, snapshot.cluster_id)
+            .load(
+                &file.0,
+                snapshot.cursor,
+                snapshot.cluster_id,
+                snapshot.timeline,
+            )
             .await?;
         info!(revision = snapshot.revision, took = ?begin.elapsed(), "loaded a snapshot of the source");
         Ok(feed)

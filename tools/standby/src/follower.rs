@@ -6,13 +6,14 @@ use std::time::Instant;
 
 use futures::future::BoxFuture;
 use keystead_client::{Client, ConnectOptions};
-use keystead_proto::internal::Role;
+use keystead_proto::internal::{Promotion, Role};
 use keystead_server::standby::{self, HandedOver, Report, Standby};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{oneshot, watch};
 
 use crate::member::Member;
+use crate::problem::Problem;
 use crate::progress::Progress;
 use crate::source::Source;
 use crate::{follow, hand_over, leases, monitor};
@@ -83,6 +84,20 @@ impl Follower {
         })?;
         Ok(Following { _stop: stop })
     }
+
+    /// Runs a part of a promotion on the follower's thread.
+    fn spawn<T: Send + 'static, F: Future<Output = Result<T, Problem>> + Send + 'static>(
+        &self,
+        part: impl FnOnce(Arc<Member>) -> F,
+    ) -> BoxFuture<'_, Result<T, String>> {
+        let started = self.started.get();
+        let task = started.map(|(member, runtime)| runtime.spawn(part(member.clone())));
+        Box::pin(async {
+            let done = task.ok_or("the member is starting")?.await;
+            let done = done.map_err(|_| "the member is stopping")?;
+            done.map_err(|problem| problem.to_string())
+        })
+    }
 }
 
 impl standby::Follower for Follower {
@@ -103,15 +118,15 @@ impl standby::Follower for Follower {
         }
     }
 
-    fn hand_over(&self) -> BoxFuture<'_, Result<HandedOver, String>> {
-        Box::pin(async {
-            let started = self.started.get().cloned();
-            let (member, runtime) =
-                started.ok_or("the member is starting; repeat the promotion")?;
-            let handed_over = runtime.spawn(async move { hand_over::run(&member).await });
-            let stopping = "the member is stopping; repeat the promotion, which may have stopped the source's writes";
-            let handed_over = handed_over.await.map_err(|_| stopping)?;
-            handed_over.map_err(|failure| failure.to_string())
-        })
+    fn prepare(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        self.spawn(|member| async move { hand_over::prepare(&member, promotion).await })
+    }
+
+    fn hand_over(&self, promotion: Promotion) -> BoxFuture<'_, Result<HandedOver, String>> {
+        self.spawn(|member| async move { hand_over::run(&member, promotion).await })
+    }
+
+    fn release(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        self.spawn(|member| async move { hand_over::release(&member, promotion).await })
     }
 }

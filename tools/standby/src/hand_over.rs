@@ -1,139 +1,143 @@
 //! The source's part of a promotion. It works on any member, because it only watches what the leader applies.
 //!
-//! 1. Compare the hashes of both clusters.
-//! 2. Wait until the standby is close. Until here, a failure changes nothing.
-//! 3. Stop the source's writes.
-//! 4. Wait until the standby has all that the source has.
+//! 1. [`prepare`] compares both clusters, and waits until the standby is close. A failure changes nothing.
+//! 2. [`run`] stops the source's writes, waits until the standby has all of them, and gets the source's last word.
+//! 3. After an abort, [`release`] lets the source continue.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use keystead_client::{KeyRange, Kind, Range, RangeResult};
-use keystead_proto::internal::Role;
+use keystead_client::Kind;
+use keystead_proto::internal::{Promotion, Role, Stage};
 use keystead_server::standby::HandedOver;
+use keystead_state::Conflict;
 use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
+use tracing::info;
 
-use crate::member::Member;
+use crate::member::{Member, until};
 use crate::problem::Problem;
+use crate::{compare, fence};
 
 /// The standby is close if it needs at most this long to reach what the source had.
 const CLOSE: Duration = Duration::from_secs(1);
-/// How long steps 2 and 4 may take each.
+/// How long each wait for the standby may take.
 const STEP_LIMIT: Duration = Duration::from_secs(60);
-/// How long step 1 may take. Both clusters read their whole history.
-const HASH_LIMIT: Duration = Duration::from_secs(600);
-/// How often the hashes are computed while compactions keep them from being compared.
-const HASH_ATTEMPTS: usize = 3;
-/// How often to look at the member's state, and at that of a stopped etcd.
-const LOCAL_INTERVAL: Duration = Duration::from_millis(5);
+/// How often to look at the state of a stopped etcd.
 const ETCD_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Why a hand-over failed, and what state the source is in.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
-    #[error("the promotion did not begin, and the source was not changed: {0}")]
-    NotBegun(Cause),
-    #[error(
-        "the promotion did not finish, and the source may be demoted; repeat it, or if this cluster stays a standby, run \
-         `keystead standby promote --force --bump-revision 0` at the source. The cause: {0}"
-    )]
-    SourceDemoted(Cause),
-    #[error(
-        "the promotion did not finish, and etcd may have the alarm CORRUPT; repeat it, or if this cluster stays a standby, \
-         run `etcdctl alarm disarm` at the source. The cause: {0}"
-    )]
-    SourceAlarmed(Cause),
-}
+const NO_SUCCESSOR: &str = "the source runs an older release, which does not record who has taken over; promote no other \
+                            standby of it";
+const NOT_RELEASED: &str = "the source runs an older release, and stays demoted; if no other standby has taken over, run \
+                            `keystead standby promote --force --bump-revision 0` there";
 
-/// Why a step failed.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Cause {
-    #[error(transparent)]
-    Problem(#[from] Problem),
-    #[error("the standby did not catch up within {} s: {reason}", limit.as_secs())]
-    Behind { limit: Duration, reason: String },
+/// Checks that the standby can take over. Returns warnings.
+pub(crate) async fn prepare(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
+    let status = member.check_source().await?;
+    let is_etcd = status.is_etcd;
+    if is_etcd {
+        fence::check(&member.source, promotion.id).await?;
+    }
+    if let Some(other) = status.other_successor(promotion.id) {
+        return Err(Conflict::HandedOver(other.client_urls.join(",").into()).into());
+    }
+    member.check_history(is_etcd).await?;
+    let mut warning = None;
+    // A source that this promotion has stopped must not wait for the comparison again.
+    if promotion.stage() == Stage::Checking || status.role == Role::Primary {
+        // The data of a standby that cannot follow would differ for a reason that is better told here.
+        within(STEP_LIMIT, member, &promotion, catch_up(member, is_etcd)).await?;
+        let compared = compare::run(member, is_etcd || status.role == Role::Primary);
+        warning = within(compare::LIMIT, member, &promotion, compared).await?;
+    }
+    within(STEP_LIMIT, member, &promotion, come_close(member, is_etcd)).await?;
+    Ok(Vec::from_iter(warning))
 }
 
 /// Stops the source's writes, and returns when the member has all of them.
-pub(crate) async fn run(member: &Member) -> Result<HandedOver, Failure> {
-    let is_etcd = prepare(member).await.map_err(Failure::NotBegun)?;
+pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedOver, Problem> {
+    // The endpoints may lead elsewhere by now.
+    let is_etcd = member.check_source().await?.is_etcd;
     info!("stopping the source's writes for a promotion");
-    let begin = Instant::now();
+    let (begin, mut warning) = (Instant::now(), None);
     if is_etcd {
-        let drained = within(STEP_LIMIT, member, drain_etcd(member)).await;
-        drained.map_err(Failure::SourceAlarmed)?;
+        let drained = within(
+            STEP_LIMIT,
+            member,
+            &promotion,
+            drain_etcd(member, promotion.id),
+        )
+        .await;
+        if let Err(Problem::EtcdClaimed | Problem::EtcdDisarmed) = drained {
+            withdraw(member, promotion.clone()).await?;
+        }
+        drained?;
     } else {
-        let drained = within(STEP_LIMIT, member, drain_keystead(member)).await;
-        drained.map_err(Failure::SourceDemoted)?;
+        warning = within(
+            STEP_LIMIT,
+            member,
+            &promotion,
+            drain_keystead(member, &promotion),
+        )
+        .await?;
     }
     info!(took = ?begin.elapsed(), "the standby has all changes of its stopped source");
     Ok(HandedOver {
         source_alarmed: is_etcd,
+        warnings: Vec::from_iter(warning),
     })
 }
 
-/// Steps 1 and 2. Returns whether the source is etcd.
-async fn prepare(member: &Member) -> Result<bool, Cause> {
-    let status = member.check_source().await?;
-    // A stopped source must not wait for the hashes again.
-    if status.role == Role::Primary {
-        // Hashes of a standby that cannot follow would differ for a reason that is better told here.
-        within(STEP_LIMIT, member, catch_up(member, status.is_etcd)).await?;
-        within(HASH_LIMIT, member, compare_hashes(member)).await?;
+/// Lets the source continue. The standby must have stored that the promotion never finishes. Returns warnings.
+pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
+    let status = member.source.status().await?;
+    if status.is_etcd {
+        fence::lower(&member.source, promotion.id).await?;
+        return Ok(Vec::new());
     }
-    within(STEP_LIMIT, member, come_close(member, status.is_etcd)).await?;
-    // The endpoints may lead elsewhere by now.
-    member.check_source().await?;
-    Ok(status.is_etcd)
+    let told = member.source.tell(&promotion, Stage::Aborted).await?;
+    let stays_demoted = told.is_none() && status.role == Role::Demoted;
+    Ok(Vec::from_iter(
+        stays_demoted.then(|| NOT_RELEASED.to_owned()),
+    ))
 }
 
-async fn within(
+/// Ends a promotion that cannot have etcd for itself.
+async fn withdraw(member: &Member, promotion: Promotion) -> Result<(), Problem> {
+    let id = promotion.id;
+    member.standby.abort_promotion(promotion).await?;
+    fence::lower(&member.source, id).await?;
+    Ok(member.standby.forget_promotion(id).await?)
+}
+
+/// Runs a step until it fails, takes too long, or its promotion ends.
+async fn within<T>(
     limit: Duration,
     member: &Member,
-    step: impl Future<Output = Result<(), Problem>>,
-) -> Result<(), Cause> {
-    let done = timeout(limit, step).await.map_err(|_| {
+    promotion: &Promotion,
+    step: impl Future<Output = Result<T, Problem>>,
+) -> Result<T, Problem> {
+    let is_over = || {
+        let lineage = member.standby.lineage();
+        let own = lineage
+            .promotion
+            .as_ref()
+            .filter(|it| it.id == promotion.id);
+        own.is_none_or(|it| it.stage() == Stage::Aborted)
+    };
+    let done = tokio::select! {
+        biased;
+        () = until(is_over) => return Err(Conflict::Ended.into()),
+        () = until(|| member.is_held()) => return Err(Conflict::Held.into()),
+        done = timeout(limit, step) => done,
+    };
+    done.map_err(|_| {
         let progress = member.progress.lock();
         let reason = progress.feed.text();
         let reason = reason
             .unwrap_or("`keystead standby status` at its leader shows its lag and its problem");
         let reason = reason.to_owned();
-        Cause::Behind { limit, reason }
-    });
-    Ok(done??)
-}
-
-async fn compare_hashes(member: &Member) -> Result<(), Problem> {
-    let standby = &member.standby;
-    for _ in 0..HASH_ATTEMPTS {
-        let there = member
-            .source
-            .client
-            .with_deadline(HASH_LIMIT)
-            .hash(0)
-            .await?;
-        // etcd 3.5 has the hashed revision only in the header.
-        let revision = if there.revision > 0 {
-            there.revision
-        } else {
-            there.header.revision
-        };
-        // A compaction at revision 1 removes nothing, and a feed does not see it.
-        let compacted = there.compact_revision.max(1);
-        until(|| standby.place().revision >= revision && standby.compacted().max(1) >= compacted)
-            .await;
-        // The member refuses a revision that it has compacted meanwhile.
-        if let Ok((hash, compacted_here)) = standby.hash(revision).await
-            && compacted_here.max(1) == compacted
-        {
-            return (hash == there.hash)
-                .then_some(())
-                .ok_or(Problem::HashDiffers(revision));
-        }
-    }
-    warn!("the hashes of the standby and its source were not compared, because of compactions");
-    Ok(())
+        Problem::Behind { limit, reason }
+    })?
 }
 
 async fn come_close(member: &Member, is_etcd: bool) -> Result<(), Problem> {
@@ -149,7 +153,8 @@ async fn come_close(member: &Member, is_etcd: bool) -> Result<(), Problem> {
 /// Waits until the member has the keys and the users that the source has now.
 async fn catch_up(member: &Member, is_etcd: bool) -> Result<(), Problem> {
     if !is_etcd {
-        let (end, revision) = member.source.end_of_log().await?;
+        let last = member.source.end_of_log().await?;
+        let (end, revision) = (last.after.unwrap_or_default(), last.source_revision);
         until(|| {
             let place = member.standby.place();
             let cursor = place
@@ -164,7 +169,7 @@ async fn catch_up(member: &Member, is_etcd: bool) -> Result<(), Problem> {
     while !has_users_of_etcd(member).await? {
         sleep(CLOSE).await;
     }
-    let revision = read(member, 0).await?.header.revision;
+    let revision = member.source.read(0).await?.header.revision;
     until(|| {
         let place = member.standby.place();
         place.cursor.is_some_and(|it| it.by_revision) && place.revision >= revision
@@ -173,33 +178,55 @@ async fn catch_up(member: &Member, is_etcd: bool) -> Result<(), Problem> {
     Ok(())
 }
 
-async fn drain_keystead(member: &Member) -> Result<(), Problem> {
-    let last = member.source.demote().await?;
+/// Returns a warning if the source is too old to record its successor.
+async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option<String>, Problem> {
+    let source = &member.source;
+    let begun = source.tell(promotion, Stage::Begun).await?;
+    let (position, revision) = match begun {
+        Some(last) => (last.position, last.revision),
+        None => source
+            .demote()
+            .await
+            .map(|last| (last.position, last.revision))?,
+    };
     until(|| {
         let place = member.standby.place();
-        let has_all = place.cursor.is_some_and(|it| it.position >= last.position);
-        has_all && place.revision >= last.revision
+        let has_all = place.cursor.is_some_and(|it| it.position >= position);
+        has_all && place.revision >= revision
     })
     .await;
-    Ok(())
+    if begun.is_some() {
+        let committed = source.tell(promotion, Stage::Committed).await?;
+        return committed.map(|_| None).ok_or(Conflict::Ended.into());
+    }
+    let is_unchanged = source.end_of_log().await?.source_revision == revision;
+    match is_unchanged && source.status().await?.role == Role::Demoted {
+        true => Ok(Some(NO_SUCCESSOR.to_owned())),
+        false => Err(Conflict::Ended.into()),
+    }
 }
 
-async fn drain_etcd(member: &Member) -> Result<(), Problem> {
-    member.source.raise_alarm().await?;
+async fn drain_etcd(member: &Member, promotion: u64) -> Result<(), Problem> {
+    fence::raise(&member.source, promotion).await?;
     // On other members than the leader, the wait is for the leader's next poll.
     member.wants_refresh.send_replace(true);
     until(|| !*member.wants_refresh.borrow() || !member.standby.leads()).await;
-    // Another request may promote the cluster meanwhile.
-    while member.follows() && !has_all_of_etcd(member).await? {
+    loop {
+        let has_all = has_all_of_etcd(member).await?;
+        if !fence::stands(&member.source, promotion).await? {
+            return Err(Problem::EtcdDisarmed);
+        }
+        if has_all {
+            return Ok(());
+        }
         sleep(ETCD_INTERVAL).await;
     }
-    Ok(())
 }
 
 async fn has_all_of_etcd(member: &Member) -> Result<bool, Problem> {
     let standby = &member.standby;
     // After this linearizable read, its member has applied the alarm.
-    let last = read(member, 0).await?.header;
+    let last = member.source.read(0).await?.header;
     let leases = member.source.client.leases_with_header().await?;
     let place = standby.place();
     let has_keys_and_leases = place.cursor.is_some()
@@ -209,7 +236,7 @@ async fn has_all_of_etcd(member: &Member) -> Result<bool, Problem> {
     if !has_keys_and_leases {
         return Ok(false);
     }
-    match read(member, standby.compacted().max(1)).await {
+    match member.source.read(standby.compacted().max(1)).await {
         Ok(_) => has_users_of_etcd(member).await,
         Err(error) if error.kind == Kind::Compacted => Ok(false),
         Err(error) => Err(error.into()),
@@ -221,20 +248,4 @@ async fn has_users_of_etcd(member: &Member) -> Result<bool, Problem> {
     let (revision, enabled) = member.standby.auth_status();
     // The revision counts from 1, but is not stored before the first change.
     Ok(there.enabled == enabled && there.auth_revision.max(1) == revision.max(1))
-}
-
-/// Reads no key of the source at `revision`. This works under etcd's alarm.
-async fn read(member: &Member, revision: i64) -> keystead_client::Result<RangeResult> {
-    let range = Range {
-        revision,
-        count_only: true,
-        ..Range::new(KeyRange::key("\0"))
-    };
-    member.source.client.range(range).await
-}
-
-async fn until(condition: impl Fn() -> bool) {
-    while !condition() {
-        sleep(LOCAL_INTERVAL).await;
-    }
 }

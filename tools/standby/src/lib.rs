@@ -2,12 +2,14 @@
 //!
 //! ```text
 //! every member  monitor    asks the source each second who it is and how far it has come
-//!               hand_over  stops the source's writes for a promotion
+//!               hand_over  compares the data, and stops the source's writes for a promotion; etcd's with a `fence`
 //! the leader    follow     applies the source's feed, and loads a snapshot where the feed cannot continue
 //!               leases     after a promotion, renews the leases that clients still renew at the old etcd
 //! ```
 //! The follower stores nothing. Its place is part of the replicated state, so any leader continues there.
 
+mod compare;
+mod fence;
 mod follow;
 mod follower;
 mod hand_over;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keystead_proto::internal::Role;
+use keystead_proto::internal::{Role, Timeline};
 use keystead_server::standby::Standby;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -14,6 +14,8 @@ use crate::source::{Source, Status};
 
 /// How often a task that waits for the member's role or leadership looks again.
 const TICK: Duration = Duration::from_millis(100);
+/// The same for a promotion, during which writes are paused.
+const SHORT_TICK: Duration = Duration::from_millis(5);
 
 /// A running member with `--standby-of`.
 pub(crate) struct Member {
@@ -31,6 +33,11 @@ impl Member {
         place.empty || place.role != Role::Primary
     }
 
+    /// Whether the cluster keeps its data, and follows nothing until an operator decides.
+    pub(crate) fn is_held(&self) -> bool {
+        !self.standby.lineage().hold.is_empty()
+    }
+
     /// The status of the source, if the cluster may follow it.
     pub(crate) async fn check_source(&self) -> Result<Status, Problem> {
         let status = self.source.status().await?;
@@ -40,6 +47,24 @@ impl Member {
                 Err(Problem::NotPrimary)
             }
             _ => self.check_cluster(status.cluster_id).map(|()| status),
+        }
+    }
+
+    /// Fails if the source, as its quorum knows it, lacks revisions that this member has. Returns its timeline.
+    pub(crate) async fn check_history(&self, is_etcd: bool) -> Result<Option<Timeline>, Problem> {
+        let own = self.standby.place().revision;
+        let (cluster_id, revision, timeline) = if is_etcd {
+            let header = self.source.read(0).await?.header;
+            (header.cluster_id, header.revision, None)
+        } else {
+            let last = self.source.end_of_log().await?;
+            (last.cluster_id, last.source_revision, last.timeline)
+        };
+        self.check_cluster(cluster_id)?;
+        self.standby.check_timeline(timeline.as_ref())?;
+        match revision < own {
+            true => Err(Problem::Restored),
+            false => Ok(timeline),
         }
     }
 
@@ -53,21 +78,28 @@ impl Member {
     }
 }
 
+/// Waits for a condition of the member's own state.
+pub(crate) async fn until(condition: impl Fn() -> bool) {
+    while !condition() {
+        sleep(SHORT_TICK).await;
+    }
+}
+
 /// Runs `work` whenever `is_due` holds, and drops it when that ends.
 pub(crate) async fn whenever<F: Future<Output = ()>>(
     is_due: impl Fn() -> bool,
     work: impl Fn() -> F,
 ) {
-    let until = async |wanted: bool| {
+    let wait = async |wanted: bool| {
         while is_due() != wanted {
             sleep(TICK).await;
         }
     };
     loop {
-        until(true).await;
+        wait(true).await;
         tokio::select! {
             () = work() => {}
-            () = until(false) => {}
+            () = wait(false) => {}
         }
     }
 }

@@ -2,11 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use keystead_proto::internal::Role;
+use keystead_proto::internal::{Promotion, Role, Stage, Timeline};
+use keystead_server::standby::Rival;
+use keystead_state::timeline;
 use tokio::time::sleep;
 
 use crate::member::{Member, whenever};
 use crate::problem::Problem;
+use crate::source::Status;
 
 /// The pause between two questions. The lag is known only this precisely.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -21,20 +24,46 @@ pub(crate) async fn run(member: &Member) {
 
 async fn keep_asking(member: &Member, ask: impl AsyncFn(&Member) -> Option<Problem>) {
     // What was found in the previous role does not apply.
-    member.progress.lock().source.set(None);
+    note(member, None);
     loop {
-        let problem = ask(member).await;
-        member.progress.lock().source.set(problem.as_ref());
+        note(member, ask(member).await.as_ref());
         sleep(INTERVAL).await;
     }
 }
 
+fn note(member: &Member, problem: Option<&Problem>) {
+    let mut progress = member.progress.lock();
+    progress.source.set(problem);
+    progress.rival = match problem {
+        Some(Problem::TwoPrimaries) => Some(Rival::Older),
+        Some(Problem::Overruled) => Some(Rival::Newer),
+        _ => None,
+    };
+}
+
 async fn ask_source(member: &Member) -> Option<Problem> {
     let (asked, revision) = (Instant::now(), member.standby.place().revision);
-    let status = match member.check_source().await {
+    let checked = member.check_source().await;
+    member.progress.lock().source_is_primary =
+        checked.as_ref().is_ok_and(|it| it.role == Role::Primary);
+    let status = match checked {
         Ok(status) => status,
         Err(problem) => return Some(problem),
     };
+    let own = member
+        .standby
+        .lineage()
+        .promotion
+        .as_ref()
+        .map_or(0, |it| it.id);
+    if status.stage_of(own) == Some(Stage::Aborted) {
+        // The source has continued. If this fails, the next round tries again.
+        member.standby.forget_promotion(own).await.ok();
+    }
+    // Another cluster has newer revisions, so reaching the source's does not end the lag.
+    if let Some(other) = status.other_successor(own) {
+        return Some(Problem::HandedOver(other.client_urls.join(",")));
+    }
     // An older revision proves nothing: the source's member lags, or the source was restored.
     if status.revision >= revision {
         let mut progress = member.progress.lock();
@@ -55,11 +84,46 @@ async fn ask_old_source(member: &Member) -> Option<Problem> {
             status.is_some_and(|it| matches!(it.role, Role::Standby | Role::Loading));
         return (!names_standby).then_some(Problem::OwnData);
     }
-    let status = status?;
+    let (status, own) = (status?, member.standby.timeline());
+    // A name or a proxy may have moved to this cluster.
+    let is_itself = match own.as_ref().zip(status.timeline.as_ref()) {
+        Some((own, other)) => own.id == other.id,
+        None => status.follows_itself,
+    };
+    let is_newer = own.as_ref().is_some_and(|own| is_newer(&status, own.id));
     match status.role {
+        Role::Standby | Role::Loading => None,
+        _ if is_itself => None,
         Role::Demoted if status.is_etcd => Some(Problem::EtcdRuns),
-        // A name or a proxy may have moved to this cluster.
-        Role::Primary if !status.follows_itself => Some(Problem::TwoPrimaries),
-        _ => None,
+        role if is_newer => (role == Role::Primary).then_some(Problem::Overruled),
+        role => {
+            if let Some(own) = own.filter(|_| !status.is_etcd) {
+                announce(member, &status, &own).await;
+            }
+            (role == Role::Primary).then_some(Problem::TwoPrimaries)
+        }
     }
+}
+
+/// Whether the old source descends from this timeline, or was told to disregard it.
+fn is_newer(status: &Status, own: u64) -> bool {
+    let other = status.timeline.as_ref();
+    other.is_some_and(|it| timeline::continues(it, own))
+        || status.stage_of(own) == Some(Stage::Aborted)
+}
+
+/// Tells the old source that this cluster has taken over. It then fails its health check, and hands over to no other.
+async fn announce(member: &Member, status: &Status, own: &Timeline) {
+    let successor = status.successor.as_ref();
+    let knows = successor.is_some_and(|it| it.id == own.id || it.stage() == Stage::Forced);
+    if knows || own.ancestors.is_empty() {
+        return;
+    }
+    let promotion = Promotion {
+        id: own.id,
+        client_urls: member.standby.client_urls(),
+        ..Promotion::default()
+    };
+    // If this fails, the next round tries again.
+    member.source.tell(&promotion, Stage::Forced).await.ok();
 }

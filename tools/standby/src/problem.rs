@@ -1,8 +1,11 @@
 //! Why a standby does not advance, or what else its operator must know. `keystead standby status` shows these texts.
 
+use std::time::Duration;
+
 use keystead_client::{Error, Kind};
 use keystead_feed::FeedError;
 use keystead_server::standby::StandbyError;
+use keystead_state::Conflict;
 
 /// A cause, and what to do about it.
 #[derive(Debug, thiserror::Error)]
@@ -16,6 +19,8 @@ pub(crate) enum Problem {
         "the source refuses this member: {0}; --standby-user or --standby-cert must name a user with the role root"
     )]
     Refused(Error),
+    #[error("the source does not agree: {}", .0.message)]
+    Declined(Error),
     #[error(
         "the source is not a primary; --standby-of must name the cluster that accepts writes, not this one or another standby"
     )]
@@ -25,10 +30,7 @@ pub(crate) enum Problem {
          flag, or start with empty data directories"
     )]
     OtherCluster { expected: u64, found: u64 },
-    #[error(
-        "the source was restored and has lost changes that this cluster has; use `keystead standby promote --force` to keep \
-         them, or start with empty data directories"
-    )]
+    #[error("the source was restored or replaced, and has lost changes that this cluster has")]
     Restored,
     #[error(
         "this cluster has data of its own, so it ignores --standby-of until it is demoted; a new standby needs empty data \
@@ -40,6 +42,20 @@ pub(crate) enum Problem {
     )]
     SourceStopped,
     #[error(
+        "the source has handed over to the cluster at {0}, which this standby cannot follow by itself; name that in \
+         --standby-of"
+    )]
+    HandedOver(String),
+    #[error(
+        "another standby has stopped etcd, and may have taken over; if it is still a standby, run `keystead standby abort` \
+         there, or if it is gone without having accepted writes, run `etcdctl alarm disarm`"
+    )]
+    EtcdClaimed,
+    #[error("the promotion has ended, because etcd's alarm was disarmed")]
+    EtcdDisarmed,
+    #[error("the standby did not catch up within {} s: {reason}", limit.as_secs())]
+    Behind { limit: Duration, reason: String },
+    #[error(
         "this member has not caught up with the source for {0} s; the status of this cluster's leader may tell why"
     )]
     Stalled(u64),
@@ -48,16 +64,32 @@ pub(crate) enum Problem {
     #[error("the old source accepts writes too; stop it, or use `keystead standby demote` there")]
     TwoPrimaries,
     #[error(
+        "the old source accepts writes too, and was made a primary later; use `keystead standby demote` here, or there"
+    )]
+    Overruled,
+    #[error(
         "the data here differ from the source's at revision {0}; compare the source's members with `keystead endpoint \
          hashkv --cluster`, then start the standby with empty data directories"
     )]
-    HashDiffers(i64),
+    DataDiffer(i64),
     #[error("the source's answer is malformed: {0}")]
     Malformed(#[from] prost::DecodeError),
+    #[error(transparent)]
+    Conflict(#[from] Conflict),
     #[error(transparent)]
     Feed(FeedError),
     #[error(transparent)]
     Standby(#[from] StandbyError),
+}
+
+impl Problem {
+    /// Whether the standby may have the only copy of some changes.
+    pub(crate) fn is_loss(&self) -> bool {
+        matches!(
+            self,
+            Self::Restored | Self::Standby(StandbyError::Contradicts(_) | StandbyError::Unrelated)
+        )
+    }
 }
 
 impl From<Error> for Problem {
@@ -66,6 +98,7 @@ impl From<Error> for Problem {
             Kind::Unauthenticated | Kind::PermissionDenied if !error.retryable => {
                 Self::Refused(error)
             }
+            Kind::FailedPrecondition => Self::Declined(error),
             _ => Self::Unreachable(error),
         }
     }

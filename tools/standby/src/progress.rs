@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use keystead_server::standby::Report;
+use keystead_server::standby::{Report, Rival};
 use tracing::{info, warn};
 
 use crate::problem::Problem;
@@ -20,6 +20,8 @@ pub(crate) struct Progress {
     source_revision: i64,
     caught_up_at: Option<Instant>,
     began: Instant,
+    pub(crate) source_is_primary: bool,
+    pub(crate) rival: Option<Rival>,
     /// What is wrong with the source.
     pub(crate) source: Finding,
     /// Why the leader does not apply the source's changes.
@@ -37,6 +39,8 @@ impl Progress {
             source_revision: 0,
             caught_up_at: None,
             began: now,
+            source_is_primary: false,
+            rival: None,
             source: Finding::default(),
             feed: Finding::default(),
         }
@@ -45,6 +49,7 @@ impl Progress {
     /// Forgets the source's revisions, because the cluster is a primary.
     pub(crate) fn forget(&mut self, now: Instant) {
         self.samples.clear();
+        self.source_is_primary = false;
         (self.source_revision, self.caught_up_at, self.began) = (0, None, now);
     }
 
@@ -81,6 +86,8 @@ impl Progress {
             source_revision: self.source_revision,
             lag: self.caught_up_at.map(|_| behind),
             problem: known.cloned().or(stalled),
+            source_is_primary: self.source_is_primary,
+            rival: self.rival,
         }
     }
 }

@@ -1,19 +1,17 @@
-//! The calls to the source beside its feed: who it is, how far it has come, and the two ways to stop its writes.
+//! The calls to the source beside its feed: who it is, how far it has come, and how Keystead's writes are stopped.
 
 use keystead_client::relay::Relay;
-use keystead_client::{Client, Kind};
-use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::{self as etcd, AlarmRequest, AlarmResponse, AlarmType};
-use keystead_proto::internal::{Cursor, Role};
+use keystead_client::{Client, KeyRange, Kind, Range, RangeResult};
+use keystead_proto::etcdserverpb as etcd;
+use keystead_proto::internal::{Promotion, Role, Stage, Timeline};
 use keystead_proto::replication::{
-    ChangesRequest, DemoteRequest, DemoteResponse, StatusRequest, StatusResponse,
+    Batch, ChangesRequest, DemoteRequest, DemoteResponse, HandOverRequest, HandOverResponse,
+    StatusRequest, StatusResponse,
 };
+use keystead_state::timeline::is_fence;
 use prost::Message;
 
 use crate::problem::Problem;
-
-/// The member id in the alarm that stops etcd. It tells that alarm from a real one.
-const ALARM_MEMBER: u64 = u64::from_be_bytes(*b"keystead");
 
 /// The source, over a connection that no snapshot or feed keeps busy.
 pub(crate) struct Source {
@@ -21,7 +19,7 @@ pub(crate) struct Source {
 }
 
 /// What a member of the source says about its cluster.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Status {
     pub(crate) cluster_id: u64,
     pub(crate) revision: i64,
@@ -31,6 +29,24 @@ pub(crate) struct Status {
     pub(crate) is_etcd: bool,
     /// Whether it has the same `--standby-of` as this member, which then names this cluster.
     pub(crate) follows_itself: bool,
+    pub(crate) timeline: Option<Timeline>,
+    pub(crate) successor: Option<Promotion>,
+}
+
+impl Status {
+    /// The standby that takes over or has done so, unless that is the promotion `own`.
+    pub(crate) fn other_successor(&self, own: u64) -> Option<&Promotion> {
+        let successor = self.successor.as_ref();
+        successor.filter(|it| it.id != own && it.stage() != Stage::Aborted)
+    }
+
+    /// The stage of a promotion at the source, if it knows it.
+    pub(crate) fn stage_of(&self, promotion: u64) -> Option<Stage> {
+        let successor = self.successor.as_ref();
+        successor
+            .filter(|it| it.id == promotion)
+            .map(Promotion::stage)
+    }
 }
 
 impl Source {
@@ -39,8 +55,8 @@ impl Source {
         let path = "/etcdserverpb.Maintenance/Status";
         let member: etcd::StatusResponse = self.call(path, etcd::StatusRequest {}).await?;
         let header = member.header.unwrap_or_default();
-        let alarm = ALARM_MEMBER.to_string();
-        let is_stopped = member.errors.iter().any(|error| error.contains(&alarm));
+        let words = member.errors.iter().flat_map(|it| it.split([' ', ':']));
+        let is_stopped = words.filter_map(|word| word.parse().ok()).any(is_fence);
         let etcd = Status {
             cluster_id: header.cluster_id,
             revision: header.revision,
@@ -51,6 +67,8 @@ impl Source {
             },
             is_etcd: true,
             follows_itself: false,
+            timeline: None,
+            successor: None,
         };
         let path = "/keystead.replication.Replication/Status";
         match self.call::<StatusResponse>(path, StatusRequest {}).await {
@@ -58,6 +76,8 @@ impl Source {
                 role: status.role(),
                 is_etcd: false,
                 follows_itself: status.source == self.client.endpoints(),
+                timeline: status.timeline,
+                successor: status.successor,
                 ..etcd
             }),
             Err(Problem::Unreachable(error)) if error.kind == Kind::Unimplemented => Ok(etcd),
@@ -65,10 +85,14 @@ impl Source {
         }
     }
 
-    /// The end of Keystead's log, and the revision there.
-    pub(crate) async fn end_of_log(&self) -> Result<(Cursor, i64), Problem> {
+    /// The first batch from the end of Keystead's log.
+    pub(crate) async fn end_of_log(&self) -> Result<Batch, Problem> {
         let relay = Relay::new(&self.client, None);
-        let mut changes = relay.changes(&ChangesRequest { after: None }).await?;
+        let request = ChangesRequest {
+            after: None,
+            identify: true,
+        };
+        let mut changes = relay.changes(&request).await?;
         let first = tokio::time::timeout(self.client.call_options().deadline, changes.batch());
         let first = first.await.unwrap_or(Ok(None))?;
         let silent = || {
@@ -77,28 +101,44 @@ impl Source {
                 .unavailable("the member sends no changes")
                 .into()
         };
-        let end = first.and_then(|batch| Some((batch.after?, batch.source_revision)));
-        end.ok_or_else(silent)
+        first.ok_or_else(silent)
     }
 
-    /// Stops Keystead's writes.
+    /// Stops the writes of a Keystead that cannot record its successor.
     pub(crate) async fn demote(&self) -> Result<DemoteResponse, Problem> {
         let path = "/keystead.replication.Replication/Demote";
         self.call(path, DemoteRequest {}).await
     }
 
-    /// Stops etcd's writes. The alarm NOSPACE would still let keys be deleted and leases expire.
-    pub(crate) async fn raise_alarm(&self) -> Result<AlarmResponse, Problem> {
-        let request = AlarmRequest {
-            action: AlarmAction::Activate.into(),
-            member_id: ALARM_MEMBER,
-            alarm: AlarmType::Corrupt.into(),
+    /// Tells Keystead how far a promotion has come. `None` if it has a member that is too old for that.
+    pub(crate) async fn tell(
+        &self,
+        promotion: &Promotion,
+        stage: Stage,
+    ) -> Result<Option<HandOverResponse>, Problem> {
+        let promotion = Some(Promotion {
+            stage: stage.into(),
+            ..promotion.clone()
+        });
+        let path = "/keystead.replication.Replication/HandOver";
+        match self.call(path, HandOverRequest { promotion }).await {
+            Err(Problem::Unreachable(error)) if error.kind == Kind::Unimplemented => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// Reads no key at `revision`, linearizably. This works under etcd's alarm.
+    pub(crate) async fn read(&self, revision: i64) -> keystead_client::Result<RangeResult> {
+        let range = Range {
+            revision,
+            count_only: true,
+            ..Range::new(KeyRange::key("\0"))
         };
-        self.call("/etcdserverpb.Maintenance/Alarm", request).await
+        self.client.range(range).await
     }
 
     /// Makes a call that is safe to repeat.
-    async fn call<A: Message + Default>(
+    pub(crate) async fn call<A: Message + Default>(
         &self,
         path: &'static str,
         request: impl Message,

@@ -69,6 +69,7 @@ impl Agreement {
             let lacks = match understood.get(&member) {
                 Some(newest) if *newest >= needed => continue,
                 Some(_) => "runs an older release; upgrade it",
+                None if Format::may_pass_absent_members(record) => continue,
                 None => "has not been reached; start or remove it",
             };
             return Err(not_understood(format_args!(

@@ -8,17 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_proto::internal::{Cursor, Record, RecordKind, Role};
+use keystead_proto::internal::{Cursor, Record, RecordKind, Role, Stage};
 use keystead_proto::replication::{Batch, Change, ChangesRequest};
 use keystead_raft::{AppliedEntry, Format, Head, Tail, TailError};
 use keystead_state::{Refusal, RoleState};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Code, GrpcStatus};
 use crate::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
+use crate::role::own_record;
 use crate::service::decode_in_stream;
 use crate::service::waiting_call::WaitingCall;
 use crate::task::spawn_local;
@@ -27,6 +28,8 @@ use crate::task::spawn_local;
 const GATHER: Duration = Duration::from_millis(50);
 /// How often a stream confirms that its member is up to date, and says so even if nothing has changed.
 const HEARTBEAT: Duration = Duration::from_millis(500);
+/// How long a stream waits for the cluster's first timeline. A cluster that cannot write must still be backed up.
+const IDENTIFY_LIMIT: Duration = Duration::from_secs(2);
 /// The most bytes of log entries in a batch. A larger entry gets a batch of its own.
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -64,6 +67,9 @@ async fn open(
     // The member then has every entry that another member may have sent, and the current users.
     member.consensus.read_barrier().await?;
     member.require_root(metadata).await?;
+    if request.identify {
+        identify(member).await;
+    }
     let (origin, head) = (member.consensus.origin(), member.consensus.head());
     let after = request.after.unwrap_or(Cursor {
         origin,
@@ -91,6 +97,23 @@ async fn open(
     Ok(BatchReader { tail, cursor })
 }
 
+/// Gives a primary its first timeline. If that fails, as it does with an older member, the next stream tries again.
+async fn identify(member: &LocalMember) {
+    // A restore may have stored all but the id.
+    let mut timeline = member.reader.lineage().timeline.clone().unwrap_or_default();
+    if timeline.id != 0 || member.role() != Role::Primary {
+        return;
+    }
+    timeline.id = member.random_id();
+    if timeline.history == 0 {
+        timeline.history = timeline.id;
+    }
+    let record = own_record(RecordKind::Timeline, &timeline);
+    timeout(IDENTIFY_LIMIT, member.consensus.propose_one(record))
+        .await
+        .ok();
+}
+
 /// Sends batches until the stream must end.
 async fn send(
     member: &LocalMember,
@@ -100,11 +123,12 @@ async fn send(
 ) -> Result<Infallible, GrpcStatus> {
     let mut confirmed = Instant::now();
     loop {
-        let (head, cluster_id) = (member.consensus.head(), member.header().cluster_id);
+        let head = member.consensus.head();
         // Checked after the head is known, so that the client gets no entry after one that changed its rights or the role.
         member.require_root(metadata).await?;
+        let empty = empty_batch(member, head);
         let last_write = last_write(member, reader.cursor.position)?;
-        let reading = spawn_blocking(move || (reader.batch(head, last_write, cluster_id), reader));
+        let reading = spawn_blocking(move || (reader.batch(head, last_write, empty), reader));
         let batch;
         (batch, reader) = reading.await.map_err(|_| Refusal::Stopped)?;
         let batch = batch.map_err(|error| failed(member, error))?;
@@ -123,6 +147,20 @@ async fn send(
             member.consensus.read_barrier().await?;
             confirmed = Instant::now();
         }
+    }
+}
+
+/// What every batch says about its source.
+fn empty_batch(member: &LocalMember, head: Head) -> Batch {
+    let successor = member.reader.lineage().successor.clone();
+    Batch {
+        source_position: head.position,
+        source_revision: head.revision,
+        cluster_id: member.header().cluster_id,
+        timeline: member.reader.timeline(),
+        demoted: member.role() == Role::Demoted,
+        successor: successor.filter(|it| it.stage() != Stage::Aborted),
+        ..Batch::default()
     }
 }
 
@@ -155,7 +193,7 @@ struct BatchReader {
 
 impl BatchReader {
     /// The next batch as a gRPC message. Blocks.
-    fn batch(&mut self, head: Head, last_write: u64, cluster_id: u64) -> Result<Bytes, TailError> {
+    fn batch(&mut self, head: Head, last_write: u64, empty: Batch) -> Result<Bytes, TailError> {
         let entries = self.tail.read(head, BATCH_BYTES)?;
         let after = Some(self.cursor);
         if let Some(last) = entries.last() {
@@ -167,9 +205,7 @@ impl BatchReader {
                 .into_iter()
                 .map(|entry| change(entry, last_write))
                 .collect(),
-            source_position: head.position,
-            source_revision: head.revision,
-            cluster_id,
+            ..empty
         }))
     }
 }
@@ -198,7 +234,7 @@ fn is_passed_on(record: &Record) -> bool {
         UserAdd | UserDelete | UserChangePassword | UserGrantRole | UserRevokeRole => true,
         RoleAdd | RoleDelete | RoleGrantPermission | RoleRevokePermission => true,
         MemberAttributes | ClusterVersion | Downgrade | Authenticate => false,
-        Follow | Copy | RoleChange | Unspecified => false,
+        Follow | Copy | RoleChange | Timeline | RoleStep | Unspecified => false,
     }
 }
 

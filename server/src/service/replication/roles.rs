@@ -1,20 +1,21 @@
-//! Status, Demote and Promote: the calls that tell and change the cluster's role. Any member serves them.
+//! The calls that tell and change the cluster's role. Any member serves them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_mvcc::Read;
-use keystead_proto::internal::{Record, RecordKind, Role, RoleChange};
+use keystead_proto::internal::role_step::Step;
+use keystead_proto::internal::{Role, Stage};
 use keystead_proto::replication::{
-    DemoteRequest, DemoteResponse, PromoteRequest, PromoteResponse, StatusRequest, StatusResponse,
+    AbortRequest, AbortResponse, DemoteRequest, DemoteResponse, HandOverRequest, HandOverResponse,
+    PromoteRequest, PromoteResponse, ResumeRequest, ResumeResponse, StatusRequest, StatusResponse,
 };
 use keystead_state::Refusal;
-use prost::Message;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
+use super::promotion::{self, refused};
 use crate::error::{Code, GrpcStatus};
-use crate::follower::HandedOver;
 use crate::leader_request;
 use crate::local_member::LocalMember;
 use crate::net::grpc::Metadata;
@@ -41,10 +42,8 @@ impl Replication {
     ) -> Result<StatusResponse, GrpcStatus> {
         let member = &self.member;
         member.require_root(metadata).await?;
-        let follower = member.config.follower.as_ref();
-        let report = follower
-            .map(|follower| follower.report())
-            .unwrap_or_default();
+        let (standing, lineage) = (member.standing(), member.reader.lineage());
+        let report = standing.report;
         Ok(StatusResponse {
             role: member.role().into(),
             revision: member.reader.store().current(),
@@ -53,7 +52,12 @@ impl Replication {
             lag_ms: report
                 .lag
                 .map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
-            problem: report.problem.unwrap_or_default(),
+            problem: standing.problem.unwrap_or_default(),
+            timeline: member.reader.timeline(),
+            promotion: lineage.promotion.clone(),
+            successor: lineage.successor.clone(),
+            held: !lineage.hold.is_empty(),
+            two_primaries: standing.two_primaries,
         })
     }
 
@@ -62,12 +66,86 @@ impl Replication {
         metadata: &Metadata,
         _: DemoteRequest,
     ) -> Result<DemoteResponse, GrpcStatus> {
-        let member = &self.member;
         match self.current_role(metadata).await? {
-            Role::Primary => change_role(member, Role::Demoted, 0).await?,
+            Role::Primary => self.member.change_role(Role::Demoted, 0).await?,
             Role::Demoted => {}
             Role::Standby | Role::Loading => return Err(Refusal::NotDemotable.into()),
         }
+        self.last_write().await
+    }
+
+    pub(in crate::service) async fn hand_over(
+        &self,
+        metadata: &Metadata,
+        request: HandOverRequest,
+    ) -> Result<HandOverResponse, GrpcStatus> {
+        self.current_role(metadata).await?;
+        let Some(promotion) = request.promotion.filter(|it| it.id != 0) else {
+            return Err(GrpcStatus::new(
+                Code::InvalidArgument,
+                "the request names no promotion",
+            ));
+        };
+        let stops_writes = promotion.stage() == Stage::Begun;
+        match self.member.step(Step::Successor(promotion)).await {
+            // The standby then does what it does with an older release.
+            Err(Refusal::NotUnderstood(cause)) => {
+                return Err(GrpcStatus::new(Code::Unimplemented, cause.to_string()));
+            }
+            stepped => stepped?,
+        }
+        if !stops_writes {
+            return Ok(HandOverResponse::default());
+        }
+        let DemoteResponse { position, revision } = self.last_write().await?;
+        Ok(HandOverResponse { position, revision })
+    }
+
+    pub(in crate::service) async fn promote(
+        &self,
+        metadata: &Metadata,
+        request: PromoteRequest,
+    ) -> Result<PromoteResponse, GrpcStatus> {
+        let role = self.current_role(metadata).await?;
+        let (member, (answer, answered)) = (self.member.clone(), oneshot::channel());
+        // Once the source has stopped, no cluster accepts writes. So the promotion goes on if its client leaves.
+        spawn_local(async move {
+            let promoted = promotion::promote(&member, role, request).await;
+            if let Err(Err(status)) = answer.send(promoted) {
+                tracing::warn!(reason = %status.message, "a promotion failed after its client had left");
+            }
+        });
+        answered.await.map_err(|_| Refusal::Stopped)?
+    }
+
+    pub(in crate::service) async fn abort(
+        &self,
+        metadata: &Metadata,
+        _: AbortRequest,
+    ) -> Result<AbortResponse, GrpcStatus> {
+        let role = self.current_role(metadata).await?;
+        promotion::abort(&self.member, role).await
+    }
+
+    pub(in crate::service) async fn resume(
+        &self,
+        metadata: &Metadata,
+        _: ResumeRequest,
+    ) -> Result<ResumeResponse, GrpcStatus> {
+        let role = self.current_role(metadata).await?;
+        let lineage = self.member.reader.lineage();
+        let stage = lineage.successor.as_ref().map(|it| it.stage());
+        let resumed =
+            !lineage.hold.is_empty() || (role, stage) == (Role::Primary, Some(Stage::Forced));
+        if resumed {
+            self.member.step(Step::Resume(true)).await?;
+        }
+        Ok(ResumeResponse { resumed })
+    }
+
+    /// Waits until the demoted cluster changes nothing more, and tells where its writes end.
+    async fn last_write(&self) -> Result<DemoteResponse, GrpcStatus> {
+        let member = &self.member;
         let stopped = timeout(
             member.config.request_timeout(),
             leader_stops_renewing(member),
@@ -82,86 +160,12 @@ impl Replication {
         }
     }
 
-    pub(in crate::service) async fn promote(
-        &self,
-        metadata: &Metadata,
-        request: PromoteRequest,
-    ) -> Result<PromoteResponse, GrpcStatus> {
-        let role = self.current_role(metadata).await?;
-        let (member, (answer, answered)) = (self.member.clone(), oneshot::channel());
-        // Once the source has stopped, no cluster accepts writes. So the promotion goes on if its client leaves.
-        spawn_local(async move {
-            let promoted = promote(&member, role, request).await;
-            if let Err(Err(status)) = answer.send(promoted) {
-                tracing::warn!(reason = %status.message, "a promotion failed after its client had left");
-            }
-        });
-        answered.await.map_err(|_| Refusal::Stopped)?
-    }
-
     /// Checks the caller, and returns the role after all changes that were answered before.
     async fn current_role(&self, metadata: &Metadata) -> Result<Role, Refusal> {
         self.member.consensus.read_barrier().await?;
         self.member.require_root(metadata).await?;
         Ok(self.member.role())
     }
-}
-
-async fn promote(
-    member: &LocalMember,
-    role: Role,
-    request: PromoteRequest,
-) -> Result<PromoteResponse, GrpcStatus> {
-    let mut handed_over = HandedOver::default();
-    match role {
-        // A repeated request.
-        Role::Primary if member.reader.role_state().promoted_at > 0 => {}
-        Role::Primary => {
-            return Err(refused(
-                "the cluster is a primary, and has never been a standby",
-            ));
-        }
-        Role::Loading => return Err(Refusal::StillLoading.into()),
-        Role::Standby | Role::Demoted if request.force => {
-            change_role(member, Role::Primary, request.bump_revision).await?;
-        }
-        Role::Demoted => {
-            return Err(refused(
-                "the cluster is demoted, and another one may have taken over; if none has, promote it with --force",
-            ));
-        }
-        Role::Standby => {
-            let Some(follower) = &member.config.follower else {
-                return Err(refused(
-                    "this member cannot stop the source, because it runs without --standby-of; ask another member, or use \
-                     --force if the source is gone",
-                ));
-            };
-            handed_over = follower.hand_over().await.map_err(refused)?;
-            change_role(member, Role::Primary, 0).await?;
-        }
-    }
-    Ok(PromoteResponse {
-        source_revision: member.reader.role_state().source_revision,
-        revision: member.reader.store().current(),
-        source_alarmed: handed_over.source_alarmed,
-    })
-}
-
-async fn change_role(member: &LocalMember, role: Role, bump_revision: u64) -> Result<(), Refusal> {
-    let role = role.into();
-    let record = Record {
-        kind: RecordKind::RoleChange.into(),
-        payload: RoleChange {
-            role,
-            bump_revision,
-        }
-        .encode_to_vec()
-        .into(),
-        own: true,
-        ..Record::default()
-    };
-    member.consensus.propose_one(record).await.map(drop)
 }
 
 /// This member may apply a demotion before the leader does, which renews leases without the log. A leader that has
@@ -174,8 +178,4 @@ async fn leader_stops_renewing(member: &LocalMember) {
     {
         sleep(LEADER_INTERVAL).await;
     }
-}
-
-fn refused(reason: impl Into<String>) -> GrpcStatus {
-    GrpcStatus::new(Code::FailedPrecondition, reason.into())
 }

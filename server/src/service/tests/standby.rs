@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use keystead_proto::etcdserverpb::*;
-use keystead_proto::internal::{Cursor, Record, RecordKind, Role};
+use keystead_proto::internal::{Cursor, Promotion, Record, RecordKind, Role};
 use keystead_proto::replication::{self, Batch, Change, PromoteRequest, PromoteResponse};
 use prost::Message;
 use tokio::time::{sleep, timeout};
@@ -35,8 +35,16 @@ impl Follower for Scripted {
         Report::default()
     }
 
-    fn hand_over(&self) -> BoxFuture<'_, Result<HandedOver, String>> {
+    fn prepare(&self, _: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        async { Ok(Vec::new()) }.boxed()
+    }
+
+    fn hand_over(&self, _: Promotion) -> BoxFuture<'_, Result<HandedOver, String>> {
         async { self.0.clone() }.boxed()
+    }
+
+    fn release(&self, _: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        async { Ok(Vec::new()) }.boxed()
     }
 }
 
@@ -68,7 +76,7 @@ async fn load(standby: &Running, source: &Running) -> Result<(), StandbyError> {
         .map(|part| part.blob);
     let file = source.dir.path().join("snapshot");
     std::fs::write(&file, Vec::from_iter(parts).concat()).expect("a file");
-    handle(standby).load(&file, CURSOR, SOURCE_ID).await
+    handle(standby).load(&file, CURSOR, SOURCE_ID, None).await
 }
 
 /// A batch with one put, after which the source is at `source_revision`.
@@ -89,6 +97,7 @@ fn batch(key: &str, source_revision: i64) -> Batch {
         changes: vec![change],
         source_revision,
         cluster_id: SOURCE_ID,
+        ..Batch::default()
     }
 }
 
@@ -146,6 +155,7 @@ fn a_new_standby_serves_nothing_then_old_data_and_after_its_promotion_everything
     let source = Running::start();
     let mut standby = start_standby(Ok(HandedOver {
         source_alarmed: true,
+        ..HandedOver::default()
     }));
     run(async {
         let (writer, client) = (Client::of(&source).await, Client::of(&standby).await);
@@ -309,9 +319,10 @@ fn a_forced_promotion_compacts_the_revisions_of_all_watchers() {
             watching(&client, "a", 0).await,
             watching(&client, "a", 50).await,
         ];
-        assert_eq!(
-            promote(&client, None).await,
-            Err((9, "the source is gone".into()))
+        let (code, advice) = promote(&client, None).await.expect_err("no hand-over");
+        assert!(
+            code == 9 && advice.contains("standby abort") && advice.ends_with("the source is gone"),
+            "{advice}"
         );
         let promoted = promote(&client, Some(1000)).await.expect("a promotion");
         assert_eq!((promoted.source_revision, promoted.revision), (2, 1002));

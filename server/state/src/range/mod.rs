@@ -328,6 +328,6 @@ pub(crate) fn decode_row(row: Row) -> Result<KeyValue, ReadError> {
     KeyValue::decode(row.payload).map_err(|_| damaged(row.revision))
 }
 
-fn damaged(revision: Revision) -> ReadError {
+pub(crate) fn damaged(revision: Revision) -> ReadError {
     ReadError::Corrupt(DamagedRow { revision })
 }

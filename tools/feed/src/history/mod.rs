@@ -219,6 +219,7 @@ impl History {
             source_position: session.head as u64,
             source_revision: session.head,
             cluster_id: after.origin,
+            ..Batch::default()
         })
     }
 

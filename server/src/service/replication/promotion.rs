@@ -1,0 +1,188 @@
+//! A standby's side of a promotion and of its abort. `keystead_state` has the rules, and the follower calls the source.
+
+use keystead_mvcc::Read;
+use keystead_proto::internal::role_step::Step;
+use keystead_proto::internal::{Promotion, Role, Stage, TakeOver};
+use keystead_proto::replication::{AbortResponse, PromoteRequest, PromoteResponse};
+use keystead_state::{Conflict, Refusal};
+
+use crate::error::{Code, GrpcStatus};
+use crate::follower::{Follower, HandedOver};
+use crate::local_member::LocalMember;
+
+const SOURCE_RUNS: &str = "the source accepts writes too, so there are two primaries now; stop it, or use `keystead standby \
+                           demote` there";
+const SOURCE_MAY_RUN: &str =
+    "if the other cluster runs or returns, there are two primaries; keep clients away from it";
+const OLDER_MEMBERS: &str = "a member runs an older release, so the leases from before the promotion can still be renewed; \
+                             revoke them";
+
+/// Promotes the cluster, which had `role` when the request arrived.
+pub(super) async fn promote(
+    member: &LocalMember,
+    role: Role,
+    request: PromoteRequest,
+) -> Result<PromoteResponse, GrpcStatus> {
+    let mut done = HandedOver::default();
+    match role {
+        Role::Primary if member.reader.role_state().promoted_at == 0 => {
+            return Err(refused(
+                "the cluster is a primary, and has never been a standby",
+            ));
+        }
+        // A repeated request.
+        Role::Primary => done
+            .warnings
+            .extend(request.force.then(|| two_primaries(member))),
+        Role::Demoted if request.force && request.bump_revision == 0 => {
+            member.change_role(Role::Primary, 0).await?;
+        }
+        _ if request.force => done.warnings = force(member, request.bump_revision).await?,
+        Role::Loading => return Err(Refusal::StillLoading.into()),
+        Role::Demoted => {
+            return Err(refused(
+                "the cluster is demoted, and another one may have taken over; if none has, promote it with --force",
+            ));
+        }
+        Role::Standby => match take_over(member, follower(member)?).await {
+            Ok(handed_over) => done = handed_over,
+            // Another request has finished the promotion.
+            Err(_) if member.role() == Role::Primary => {}
+            Err(status) => return Err(status),
+        },
+    }
+    Ok(PromoteResponse {
+        source_revision: member.reader.role_state().source_revision,
+        revision: member.reader.store().current(),
+        source_alarmed: done.source_alarmed,
+        warnings: done.warnings,
+    })
+}
+
+/// Begins a promotion, or continues the one that was interrupted.
+async fn take_over(
+    member: &LocalMember,
+    follower: &dyn Follower,
+) -> Result<HandedOver, GrpcStatus> {
+    let members = member.reader.members().into_iter();
+    let new = Promotion {
+        id: member.random_id(),
+        stage: Stage::Checking.into(),
+        client_urls: members.flat_map(|it| it.client_urls).collect(),
+    };
+    member.step(Step::Promotion(new)).await?;
+    let promotion = member.reader.lineage().promotion.clone();
+    let promotion = promotion.ok_or(Refusal::Conflict(Conflict::Ended))?;
+    let warnings = match follower.prepare(promotion.clone()).await {
+        Ok(warnings) => warnings,
+        Err(cause) if promotion.stage() == Stage::Checking => {
+            // If this fails too, the next promotion continues this one.
+            advance(member, &promotion, Stage::Aborted).await.ok();
+            return Err(refused(format!(
+                "the promotion did not begin, and the source was not changed: {cause}"
+            )));
+        }
+        Err(cause) => return Err(unfinished(member, &cause)),
+    };
+    advance(member, &promotion, Stage::Begun).await?;
+    let id = promotion.id;
+    let handed_over = follower.hand_over(promotion).await;
+    let mut handed_over = handed_over.map_err(|cause| unfinished(member, &cause))?;
+    handed_over.warnings.extend(warnings);
+    let take_over = TakeOver {
+        id,
+        ..TakeOver::default()
+    };
+    member.step(Step::TakeOver(take_over)).await?;
+    Ok(handed_over)
+}
+
+/// Promotes without the source. Returns the warnings.
+async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, Refusal> {
+    let mut warnings = vec![two_primaries(member)];
+    let take_over = TakeOver {
+        id: member.random_id(),
+        force: true,
+        bump_revision,
+    };
+    match member.step(Step::TakeOver(take_over)).await {
+        // A site may be lost in the middle of an upgrade.
+        Err(Refusal::NotUnderstood(_)) => {
+            member.change_role(Role::Primary, bump_revision).await?;
+            warnings.push(OLDER_MEMBERS.to_owned());
+        }
+        stepped => stepped?,
+    }
+    Ok(warnings)
+}
+
+fn two_primaries(member: &LocalMember) -> String {
+    let standing = member.standing();
+    match standing.report.source_is_primary || standing.two_primaries {
+        true => SOURCE_RUNS.to_owned(),
+        false => SOURCE_MAY_RUN.to_owned(),
+    }
+}
+
+/// Ends the promotion of the cluster, which had `role` when the request arrived.
+pub(super) async fn abort(member: &LocalMember, role: Role) -> Result<AbortResponse, GrpcStatus> {
+    if !matches!(role, Role::Standby | Role::Loading) {
+        return Err(Refusal::Conflict(Conflict::NotStandby).into());
+    }
+    let Some(promotion) = member.reader.lineage().promotion.clone() else {
+        return Ok(AbortResponse::default());
+    };
+    advance(member, &promotion, Stage::Aborted).await?;
+    let mut warnings = Vec::new();
+    let current = member.reader.lineage().promotion.clone();
+    // A promotion that had not begun is forgotten at once.
+    if let Some(aborted) = current.filter(|it| it.id == promotion.id) {
+        warnings = follower(member)?.release(aborted).await.map_err(|cause| {
+            refused(format!(
+                "the promotion never finishes, but the source may still be stopped; repeat the command. The cause: {cause}"
+            ))
+        })?;
+        member.step(Step::ForgetPromotion(promotion.id)).await?;
+    }
+    Ok(AbortResponse {
+        aborted: true,
+        warnings,
+    })
+}
+
+async fn advance(member: &LocalMember, promotion: &Promotion, stage: Stage) -> Result<(), Refusal> {
+    let next = Promotion {
+        stage: stage.into(),
+        ..promotion.clone()
+    };
+    member.step(Step::Promotion(next)).await
+}
+
+fn follower(member: &LocalMember) -> Result<&dyn Follower, GrpcStatus> {
+    member.config.follower.as_deref().ok_or_else(|| {
+        refused(
+            "this member cannot call the source, because it runs without --standby-of; ask another member, or use \
+             `keystead standby promote --force` if the source is gone",
+        )
+    })
+}
+
+fn unfinished(member: &LocalMember, cause: &str) -> GrpcStatus {
+    match member
+        .reader
+        .lineage()
+        .promotion
+        .as_ref()
+        .map(Promotion::stage)
+    {
+        Some(Stage::Begun) => refused(format!(
+            "the promotion did not finish, and the source may be stopped; repeat it, or let the source continue with \
+             `keystead standby abort`. The cause: {cause}"
+        )),
+        _ => refused(cause),
+    }
+}
+
+pub(super) fn refused(reason: impl Into<String>) -> GrpcStatus {
+    GrpcStatus::new(Code::FailedPrecondition, reason.into())
+}

@@ -1,0 +1,64 @@
+//! Compares a standby with its source before a promotion.
+//!
+//! Equal hashes are the quick proof. But a hash also depends on compactions, and on which rows of earlier revision bumps
+//! a store has kept. So where the hashes do not agree, the keys decide.
+
+use std::time::Duration;
+
+use keystead_client::Kind;
+use keystead_proto::etcdserverpb::RangeResponse;
+use keystead_server::standby::StandbyError;
+use keystead_state::Refusal;
+
+use crate::member::{Member, until};
+use crate::problem::Problem;
+
+/// How long a comparison may take. Both clusters read their whole history.
+pub(crate) const LIMIT: Duration = Duration::from_secs(600);
+/// How often it begins again because a compaction has passed its revision.
+const ATTEMPTS: usize = 3;
+
+/// Fails if the data differ. Returns a warning if they could not be compared. A demoted Keystead `serves_keys` no more.
+pub(crate) async fn run(member: &Member, serves_keys: bool) -> Result<Option<String>, Problem> {
+    for _ in 0..ATTEMPTS {
+        match attempt(member, serves_keys).await {
+            Err(Problem::Unreachable(error)) if error.kind == Kind::Compacted => {}
+            Err(Problem::Standby(StandbyError::Refused(Refusal::Compacted))) => {}
+            compared => return compared.map(|()| None),
+        }
+    }
+    let warning = "the data were not compared with the source's, because of frequent compactions";
+    Ok(Some(warning.to_owned()))
+}
+
+async fn attempt(member: &Member, serves_keys: bool) -> Result<(), Problem> {
+    let (standby, client) = (&member.standby, &member.source.client);
+    let there = client.with_deadline(LIMIT).hash(0).await?;
+    // etcd 3.5 has the hashed revision only in the header.
+    let revision = if there.revision > 0 {
+        there.revision
+    } else {
+        there.header.revision
+    };
+    // A compaction at revision 1 removes nothing, and a feed does not see it.
+    let compacted = there.compact_revision.max(1);
+    until(|| standby.place().revision >= revision && standby.compacted().max(1) >= compacted).await;
+    let here = standby.hash(revision).await?;
+    if here.hash == there.hash || (serves_keys && has_same_keys(member, revision).await?) {
+        return Ok(());
+    }
+    Err(Problem::DataDiffer(revision))
+}
+
+async fn has_same_keys(member: &Member, revision: i64) -> Result<bool, Problem> {
+    let mut first = None;
+    loop {
+        let here = member.standby.page(revision, first).await?;
+        let path = "/etcdserverpb.KV/Range";
+        let there: RangeResponse = member.source.call(path, here.request).await?;
+        if there.kvs != here.kvs || here.next.is_none() {
+            return Ok(there.kvs == here.kvs);
+        }
+        first = here.next;
+    }
+}
