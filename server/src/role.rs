@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{Record, RecordKind, Role, RoleChange, RoleStep};
-use keystead_state::Refusal;
+use keystead_state::{Reader, Refusal};
 use prost::Message;
 use tokio::sync::watch;
 
@@ -86,6 +86,12 @@ impl LocalMember {
         // Every `RandomState` has new random keys.
         RandomState::new().hash_one(self.headers.member_id()).max(1)
     }
+}
+
+/// The client URLs of all members, by which a source knows its successor.
+pub(crate) fn client_urls(reader: &Reader) -> Vec<String> {
+    let members = reader.members().into_iter();
+    members.flat_map(|member| member.client_urls).collect()
 }
 
 /// A record that the member makes in its own name.

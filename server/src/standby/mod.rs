@@ -32,7 +32,7 @@ pub use history::Page;
 use crate::lease::{Lessor, Renewal, Renewals};
 use crate::local_member::LocalMember;
 use crate::low_priority::spawn_low_priority;
-use crate::role::own_record;
+use crate::role::{client_urls, own_record};
 use crate::snapshot::Difference;
 
 /// The folder for a snapshot of the source, in the data directory.
@@ -303,8 +303,7 @@ impl Standby {
 
     /// The client URLs of all members.
     pub fn client_urls(&self) -> Vec<String> {
-        let members = self.reader.members().into_iter();
-        members.flat_map(|member| member.client_urls).collect()
+        client_urls(&self.reader)
     }
 
     /// Renews a lease of a promoted cluster, as a client's keepalive does. Returns whether the lease was renewed.

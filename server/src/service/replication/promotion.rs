@@ -9,9 +9,10 @@ use keystead_state::{Conflict, Refusal};
 use crate::error::{Code, GrpcStatus};
 use crate::follower::{Follower, HandedOver};
 use crate::local_member::LocalMember;
+use crate::role::client_urls;
 
-const SOURCE_RUNS: &str = "the source accepts writes too, so there are two primaries now; stop it, or use `keystead standby \
-                           demote` there";
+const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are two primaries now; stop it, or use \
+                           `keystead standby demote` there";
 const SOURCE_MAY_RUN: &str =
     "if the other cluster runs or returns, there are two primaries; keep clients away from it";
 const OLDER_MEMBERS: &str = "a member runs an older release, so the leases from before the promotion can still be renewed; \
@@ -24,6 +25,7 @@ pub(super) async fn promote(
     request: PromoteRequest,
 ) -> Result<PromoteResponse, GrpcStatus> {
     let mut done = HandedOver::default();
+    let has_whole_state = role != Role::Loading || member.reader.whole_revision().is_some();
     match role {
         Role::Primary if member.reader.role_state().promoted_at == 0 => {
             return Err(refused(
@@ -37,7 +39,9 @@ pub(super) async fn promote(
         Role::Demoted if request.force && request.bump_revision == 0 => {
             member.change_role(Role::Primary, 0).await?;
         }
-        _ if request.force => done.warnings = force(member, request.bump_revision).await?,
+        _ if request.force && has_whole_state => {
+            done.warnings = force(member, request.bump_revision).await?
+        }
         Role::Loading => return Err(Refusal::StillLoading.into()),
         Role::Demoted => {
             return Err(refused(
@@ -64,11 +68,10 @@ async fn take_over(
     member: &LocalMember,
     follower: &dyn Follower,
 ) -> Result<HandedOver, GrpcStatus> {
-    let members = member.reader.members().into_iter();
     let new = Promotion {
         id: member.random_id(),
         stage: Stage::Checking.into(),
-        client_urls: members.flat_map(|it| it.client_urls).collect(),
+        client_urls: client_urls(&member.reader),
     };
     member.step(Step::Promotion(new)).await?;
     let promotion = member.reader.lineage().promotion.clone();

@@ -10,7 +10,7 @@ use keystead_proto::replication::{
     AbortRequest, AbortResponse, DemoteRequest, DemoteResponse, HandOverRequest, HandOverResponse,
     PromoteRequest, PromoteResponse, ResumeRequest, ResumeResponse, StatusRequest, StatusResponse,
 };
-use keystead_state::Refusal;
+use keystead_state::{Conflict, Refusal};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
@@ -79,13 +79,17 @@ impl Replication {
         metadata: &Metadata,
         request: HandOverRequest,
     ) -> Result<HandOverResponse, GrpcStatus> {
-        self.current_role(metadata).await?;
+        let role = self.current_role(metadata).await?;
         let Some(promotion) = request.promotion.filter(|it| it.id != 0) else {
             return Err(GrpcStatus::new(
                 Code::InvalidArgument,
                 "the request names no promotion",
             ));
         };
+        // The replicated state takes a standby that awaits its first data for a primary.
+        if role == Role::Loading && promotion.stage() != Stage::Aborted {
+            return Err(Refusal::Conflict(Conflict::NotSource).into());
+        }
         let stops_writes = promotion.stage() == Stage::Begun;
         match self.member.step(Step::Successor(promotion)).await {
             // The standby then does what it does with an older release.

@@ -200,13 +200,12 @@ impl State {
         };
         if is_undo {
             succession::may_undo(&self.lineage)?;
+        } else if self.lineage.timeline.is_some() {
+            // The undoing came too late. The timeline must not continue in two places.
+            return Err(Conflict::NotSource.into());
         }
         let last = self.writer.revision();
         self.bump(bump, changes)?;
-        if !is_undo {
-            // The record has no id for a new timeline, and the old one must not continue in two places.
-            self.lineage_mut().timeline = None;
-        }
         self.accept_writes(last, position, changes);
         Ok(self.done())
     }
