@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { END, merged, prefixRange, within } from "../web/api/ranges.js";
+import { Metrics } from "../web/formats/prometheus.js";
 import { registrations, servicesOf } from "../web/model/services.js";
 import { findings } from "../web/model/verdict.js";
 
@@ -107,7 +108,7 @@ test("the verdict names the worst problem first", () => {
    * @param {Partial<Member>} third
    * @param {Partial<Cluster["status"]>} status
    */
-  function sentence(third, status = {}, countedBytes = 0) {
+  function sentence(third, status = {}, countedBytes = 0, metrics = "") {
     const members = [{}, {}, third].map((member, index) => {
       return { id: BigInt(index + 1), name: `m${index + 1}`, state: "up", ...member };
     });
@@ -115,6 +116,7 @@ test("the verdict names the worst problem first", () => {
       members,
       status: { member: 1n, leader: 2n, alarms: [], ...status },
       space: { countedBytes, quotaBytes: 100 },
+      metrics: new Metrics(metrics),
     };
     return findings(/** @type {Cluster} */ (/** @type {unknown} */ (cluster)), [])[0].sentence;
   }
@@ -128,4 +130,11 @@ test("the verdict names the worst problem first", () => {
   assert.match(sentence({ status }, { leader: 0n }), /^The disk of m3 hangs or is very slow, so its log/);
   assert.match(sentence({ lag: 5000 }), /^m3 is 5,000 entries behind/);
   assert.match(sentence({}, {}, 85), /85% of its quota/);
+  const fence = { type: "CORRUPT", member: 7738725071487066468n };
+  assert.match(sentence({}, { alarms: [fence] }), /^A standby has stopped the writes/);
+  const standby = 'keystead_cluster_role{role="standby"} 1\nkeystead_standby_stalled';
+  assert.match(sentence({}, {}, 0, `${standby} 0`), /^This standby follows its source/);
+  assert.match(sentence({}, {}, 0, `${standby} 1`), /does not follow its source/);
+  assert.match(sentence({}, {}, 0, 'keystead_cluster_role{role="demoted"} 1'), /is demoted/);
+  assert.match(sentence({ state: "down" }, {}, 0, "keystead_standby_two_primaries 1"), /^There are two primaries/);
 });

@@ -15,6 +15,9 @@ export const FAR_BEHIND_ENTRIES = 5000;
 /** etcd's own alert for slow syncs begins here. The page warns after this many such samples in a row. */
 const SLOW_SYNC = { secs: 0.5, samples: 3 };
 
+/** The upper half of the member id in the alarms with which a promoted standby stops etcd. */
+const FENCE = 0x6b657973n;
+
 const names = new Intl.ListFormat("en-GB");
 
 /**
@@ -26,8 +29,10 @@ const names = new Intl.ListFormat("en-GB");
 export function findings(cluster, rates) {
   const problems = [
     ...disks(cluster),
+    ...twoPrimaries(cluster),
     ...leadership(cluster),
     ...alarms(cluster),
+    ...standby(cluster),
     ...availability(cluster),
     ...space(cluster),
     ...speed(cluster, rates),
@@ -40,12 +45,52 @@ export function findings(cluster, rates) {
  * @param {Cluster} cluster
  * @returns {Finding}
  */
-function allWell({ members, status }) {
+function allWell({ members, status, metrics }) {
   const leader = nameOf(members, status.leader);
   const unsure = members.filter(({ state }) => state === "asking" || state === "unknown");
   if (unsure.length > 0) return { tone: "neutral", sentence: `${leader} leads; no word yet from ${listed(unsure)}.` };
   const up = members.length === 1 ? "the only member is up" : `all ${members.length} members are up, ${leader} leads`;
-  return { tone: "good", sentence: `All is well: ${up} and no alarm is raised.` };
+  const well = hasRole(metrics, "standby") ? "This standby follows its source" : "All is well";
+  return { tone: "good", sentence: `${well}: ${up} and no alarm is raised.` };
+}
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+function* twoPrimaries({ metrics }) {
+  if (!metrics?.sum("keystead_standby_two_primaries")) return;
+  yield {
+    tone: "bad",
+    sentence: "There are two primaries: another cluster with the same history accepts writes too.",
+    advice: "Stop or demote one of them. The status tells which one has taken over.",
+    commands: ["keystead standby status"],
+  };
+}
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+function* standby({ metrics }) {
+  const commands = ["keystead standby status"];
+  if (metrics?.sum("keystead_standby_stalled")) {
+    const sentence = "This cluster does not follow its source, so it may lack recent writes.";
+    yield { tone: "bad", sentence, advice: "The status tells why, and what to do.", commands };
+  } else if (hasRole(metrics, "demoted")) {
+    const advice = "Send clients to the cluster that has taken over.";
+    yield { tone: "warning", sentence: "This cluster is demoted, and serves no data.", advice, commands };
+  } else if (hasRole(metrics, "loading")) {
+    yield { tone: "warning", sentence: "This standby is loading a snapshot of its source.", commands };
+  }
+}
+
+/**
+ * @param {Cluster["metrics"]} metrics
+ * @param {string} role
+ */
+function hasRole(metrics, role) {
+  return metrics?.sum("keystead_cluster_role", `role="${role}"`) === 1;
 }
 
 /**
@@ -91,7 +136,14 @@ function* leadership({ members, status }) {
  * @returns {Generator<Finding>}
  */
 function* alarms({ members, status }) {
-  const corrupt = status.alarms.filter(({ type }) => type === "CORRUPT");
+  const corrupt = status.alarms.filter(({ type, member }) => type === "CORRUPT" && member >> 32n !== FENCE);
+  if (status.alarms.some(({ member }) => member >> 32n === FENCE)) {
+    yield {
+      tone: "bad",
+      sentence: "A standby has stopped the writes of this cluster in order to take over.",
+      advice: "If it has taken over, stop this cluster. Otherwise run `keystead standby abort` at the standby.",
+    };
+  }
   if (corrupt.length > 0) {
     yield {
       tone: "bad",
