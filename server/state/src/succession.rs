@@ -104,3 +104,120 @@ pub(crate) fn overrule(lineage: &mut Lineage) {
 fn handed_over(successor: &Promotion) -> Conflict {
     Conflict::HandedOver(successor.client_urls.join(",").into())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use prost::Message;
+
+    use super::*;
+
+    /// A source and two standbys. The network may deliver every request late and repeatedly.
+    #[derive(Clone, Debug, Default)]
+    struct World {
+        roles: [Role; 3],
+        lineages: [Lineage; 3],
+        /// The standby and the stage of each request that was sent to the source, and of those that it has accepted.
+        sent: BTreeSet<(usize, Stage)>,
+        accepted: BTreeSet<(usize, Stage)>,
+    }
+
+    const SOURCE: usize = 0;
+
+    fn promotion(standby: usize, stage: Stage) -> Promotion {
+        Promotion {
+            id: standby as u64,
+            stage: stage.into(),
+            client_urls: Vec::new(),
+        }
+    }
+
+    impl World {
+        fn after(&self, change: impl FnOnce(&mut Self)) -> Self {
+            let mut next = self.clone();
+            change(&mut next);
+            next
+        }
+
+        fn successors(&self) -> Vec<Self> {
+            let mut next = vec![self.after(|it| it.roles[SOURCE] = Role::Demoted)];
+            if self.roles[SOURCE] == Role::Demoted && may_undo(&self.lineages[SOURCE]).is_ok() {
+                next.push(self.after(Self::continue_source));
+            }
+            for &(standby, stage) in &self.sent {
+                next.push(self.after(|it| it.deliver(standby, stage)));
+            }
+            for standby in [1, 2] {
+                for stage in [Stage::Checking, Stage::Begun, Stage::Aborted] {
+                    next.push(self.after(|it| it.advance(standby, stage)));
+                }
+                if self.accepted.contains(&(standby, Stage::Begun)) {
+                    next.push(self.after(|it| it.sent.extend([(standby, Stage::Committed)])));
+                }
+                if self.accepted.contains(&(standby, Stage::Committed))
+                    && self.stage(standby) == Some(Stage::Begun)
+                {
+                    next.push(self.after(|it| it.roles[standby] = Role::Primary));
+                }
+            }
+            next
+        }
+
+        fn stage(&self, standby: usize) -> Option<Stage> {
+            self.lineages[standby]
+                .promotion
+                .as_ref()
+                .map(Promotion::stage)
+        }
+
+        fn advance(&mut self, standby: usize, stage: Stage) {
+            let (lineage, role) = (&mut self.lineages[standby], self.roles[standby]);
+            let advanced = at_standby(lineage, role, promotion(standby, stage));
+            if advanced.is_ok() && stage != Stage::Checking && self.stage(standby) == Some(stage) {
+                self.sent.insert((standby, stage));
+            }
+        }
+
+        fn deliver(&mut self, standby: usize, stage: Stage) {
+            let (lineage, role) = (&mut self.lineages[SOURCE], self.roles[SOURCE]);
+            match at_source(lineage, role, promotion(standby, stage)) {
+                Ok(Writes::Stop) => self.roles[SOURCE] = Role::Demoted,
+                Ok(Writes::Continue) => self.continue_source(),
+                Ok(Writes::Unchanged) => {}
+                Err(_) => return,
+            }
+            self.accepted.insert((standby, stage));
+        }
+
+        fn continue_source(&mut self) {
+            self.roles[SOURCE] = Role::Primary;
+            overrule(&mut self.lineages[SOURCE]);
+        }
+    }
+
+    #[test]
+    fn no_order_of_promotions_aborts_and_undoing_makes_two_primaries() {
+        let mut unvisited = vec![World {
+            roles: [Role::Primary, Role::Standby, Role::Standby],
+            ..World::default()
+        }];
+        let (mut seen, mut ends) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(world) = unvisited.pop() {
+            let lineages = world.lineages.each_ref().map(Message::encode_to_vec);
+            if seen.insert((
+                world.roles,
+                lineages,
+                world.sent.clone(),
+                world.accepted.clone(),
+            )) {
+                let primaries =
+                    Vec::from_iter((0..3).filter(|it| world.roles[*it] == Role::Primary));
+                assert!(primaries.len() <= 1, "{world:#?}");
+                ends.extend(primaries);
+                unvisited.extend(world.successors());
+            }
+        }
+        assert_eq!(ends.len(), 3, "each cluster can become the primary");
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use keystead_tests::{Kind, Server, keystead, output_of};
+use keystead_tests::{Kind, Server, output_of};
 
 use super::site::{Site, put};
 
@@ -60,51 +60,6 @@ async fn a_primary_may_name_its_own_standby() {
     first
         .status_when(0, "no problem", |status| status["problem"].is_null())
         .await;
-}
-
-#[tokio::test]
-async fn a_standby_keeps_the_writes_that_its_restored_source_has_lost() {
-    for kind in [Kind::Keystead, Kind::Etcd] {
-        let Some(mut source) = Site::primary(kind, 1, &[]).await else {
-            continue;
-        };
-        let mut standby = source.standby(1).await;
-        let client = source.client();
-        put(&client, "k", "saved").await;
-        let file = source.cluster.member(0).directory().join("old.db");
-        let mut save = Command::new(keystead());
-        save.args(["snapshot", "save", "--endpoints", &source.endpoints()]);
-        assert!(output_of(save.arg(&file)).status.success());
-        let revision = put(&client, "k", "lost").await;
-        standby.reached(revision).await;
-
-        standby.kill();
-        source.kill();
-        let server = source.cluster.member(0);
-        server.wipe();
-        let program = match kind {
-            Kind::Keystead => keystead(),
-            Kind::Etcd => keystead_tests::oracle("etcdutl").expect("it is built with etcd"),
-        };
-        let mut restore = Command::new(program);
-        restore.args(["snapshot", "restore"]).arg(&file);
-        for flag in [
-            "--name",
-            "--data-dir",
-            "--initial-cluster",
-            "--initial-advertise-peer-urls",
-        ] {
-            restore.args([flag, server.flag(flag)]);
-        }
-        assert!(output_of(&mut restore).status.success());
-        server.restart().await;
-        // The restored source has the same cluster id, and passes the standby's revision with other writes.
-        for _ in 0..3 {
-            put(&client, "other", "new").await;
-        }
-        standby.launch();
-        assert_eq!(standby.reports("restore").await["revision"], revision);
-    }
 }
 
 #[test]

@@ -5,6 +5,8 @@ mod kubernetes;
 mod mistakes;
 mod moves;
 mod proxy;
+mod restores;
 mod site;
+mod succession;
 mod takeover;
 mod workload;

@@ -1,10 +1,11 @@
 //! A cluster as the operator of a standby sees it: its members, and the commands `keystead standby`.
 
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, KeyRange, KeyValue, Permission, Range};
-use keystead_tests::{Cluster, Kind, eventually, keystead, output_of};
+use keystead_tests::{Cluster, Kind, eventually, keystead, oracle, output_of};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -108,8 +109,13 @@ impl Site {
 
     /// Runs `keystead standby` with these words at one member.
     pub async fn command(&self, member: usize, words: &[&str]) -> Output {
+        self.run(member, &[&["standby"], words].concat()).await
+    }
+
+    /// Runs `keystead` with these words at one member.
+    pub async fn run(&self, member: usize, words: &[&str]) -> Output {
         let mut command = Command::new(keystead());
-        command.args(["--endpoints", self.endpoint(member), "standby"]);
+        command.args(["--endpoints", self.endpoint(member)]);
         command.args(words).envs(self.access.clone());
         let output = spawn_blocking(move || output_of(&mut command));
         output.await.expect("the command ends")
@@ -128,6 +134,50 @@ impl Site {
             output.status.success().then_some(output)
         });
         serde_json::from_slice(&output.await.stdout).expect("JSON")
+    }
+
+    /// Runs a command at the first member until it fails with this text. It must never succeed.
+    pub async fn refuses(&self, words: &[&str], text: &str) {
+        eventually(text, async || {
+            let output = self.command(0, words).await;
+            assert!(!output.status.success(), "{output:?}");
+            String::from_utf8_lossy(&output.stderr)
+                .contains(text)
+                .then_some(())
+        })
+        .await;
+    }
+
+    /// Saves a snapshot of the first member beside its data.
+    pub async fn save(&self) -> PathBuf {
+        let file = self.cluster.members()[0].directory().join("saved.db");
+        let words = ["snapshot", "save", file.to_str().expect("a path in UTF-8")];
+        let saved = self.run(0, &words).await;
+        assert!(saved.status.success(), "{saved:?}");
+        file
+    }
+
+    /// Replaces the data of the only member with a snapshot, and starts it again.
+    pub async fn restore(&mut self, file: &Path, flags: &[&str]) {
+        let mut restore = Command::new(match self.cluster.kind() {
+            Kind::Keystead => keystead(),
+            Kind::Etcd => oracle("etcdutl").expect("it is built with etcd"),
+        });
+        restore.args(["snapshot", "restore"]).arg(file).args(flags);
+        let server = self.cluster.member(0);
+        server.kill();
+        server.wipe();
+        for flag in [
+            "--name",
+            "--data-dir",
+            "--initial-cluster",
+            "--initial-advertise-peer-urls",
+        ] {
+            restore.args([flag, server.flag(flag)]);
+        }
+        let restored = output_of(&mut restore);
+        assert!(restored.status.success(), "{restored:?}");
+        server.restart().await;
     }
 
     /// Waits until a member's status fulfils `condition`, and returns it.

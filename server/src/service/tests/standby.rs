@@ -1,6 +1,9 @@
 //! Tests of a member as a standby, which the test itself feeds, and of its demotion and promotion.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -165,6 +168,7 @@ fn a_new_standby_serves_nothing_then_old_data_and_after_its_promotion_everything
             .unary::<()>("/etcdserverpb.Maintenance/Snapshot", &())
             .await;
         assert!(snapshot.is_err_and(|(_, text)| text.contains("still loading")));
+        assert!(promote(&client, Some(1000)).await.is_err());
         let lease = writer.grant(600).await;
         writer.put("a", "v", lease).await;
         load(&standby, &source).await.expect("a load");
@@ -291,6 +295,46 @@ fn watches_continue_across_a_load_unless_revisions_or_their_rights_are_gone() {
             .await
             .expect("a load with other users");
         assert_interrupted(watch).await;
+    });
+}
+
+#[test]
+fn an_interrupted_load_leaves_the_last_whole_state_to_read_save_and_promote() {
+    let (source, mut standby) = (Running::start(), start_standby(Ok(HandedOver::default())));
+    run(async {
+        let writer = Client::of(&source).await;
+        writer.put("a", "old", 0).await;
+        load(&standby, &source).await.expect("a load");
+        let large: &str = "x".repeat(600 << 10).leak();
+        for key in ["a", "b", "c"] {
+            writer.put(key, large, 0).await;
+        }
+        writer.compact(5).await;
+        let mut loading = pin!(load(&standby, &source));
+        // A load proposes at most one copy each time it is polled.
+        poll_fn(|cx| match handle(&standby).place().revision {
+            2 => loading.as_mut().poll(cx).map(|_| panic!("it has one copy")),
+            _ => Poll::Ready(()),
+        })
+        .await;
+    });
+    standby.restart();
+    let other = start_standby(Ok(HandedOver::default()));
+    run(async {
+        let client = Client::of(&standby).await;
+        let keys = async |client: &Client| {
+            let answer = read(client, true).await.expect("a read");
+            let values = Vec::from_iter(answer.kvs.into_iter().map(|kv| kv.value));
+            assert_eq!(values, ["old"]);
+            answer.header.map(|header| header.revision)
+        };
+        assert_eq!(role(&client).await, Role::Loading);
+        assert_eq!(keys(&client).await, Some(2));
+        load(&other, &standby).await.expect("its snapshot");
+        assert_eq!(keys(&Client::of(&other).await).await, Some(2));
+        let promoted = promote(&client, Some(1000)).await.expect("a promotion");
+        assert_eq!(promoted.source_revision, 2);
+        assert_eq!(keys(&client).await, Some(promoted.revision));
     });
 }
 

@@ -21,4 +21,5 @@ mod records;
 mod requests;
 mod standby;
 mod standby_records;
+mod succession;
 mod txn;

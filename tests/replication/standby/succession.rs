@@ -1,0 +1,172 @@
+//! At most one cluster accepts writes, unless an operator forces a second one and is told.
+
+use std::time::Duration;
+
+use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
+use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType};
+use keystead_tests::{Kind, Unary, eventually, http};
+
+use super::site::{Site, put};
+
+const UNDO: [&str; 3] = ["promote", "--force", "--bump-revision=0"];
+
+/// Waits until a page of the first member has this text.
+async fn shows(site: &Site, path: &str, text: &str) {
+    let address = site.cluster.members()[0].address();
+    eventually(text, async || {
+        let answer = http(address, http::Request::get(path), "").await;
+        answer.text().await.contains(text).then_some(())
+    })
+    .await;
+}
+
+/// A standby with an alarm of its own applies nothing.
+async fn set_alarm(standby: &Site, action: AlarmAction) {
+    let request = AlarmRequest {
+        action: action.into(),
+        member_id: 1,
+        alarm: AlarmType::Nospace.into(),
+    };
+    let channel = || standby.cluster.channel(0);
+    eventually("the alarm", async || request.send(channel()).await.ok()).await;
+}
+
+#[tokio::test]
+async fn a_source_hands_over_to_one_standby_only() {
+    for (kind, cause) in [
+        (Kind::Keystead, "has handed over"),
+        (Kind::Etcd, "another standby has stopped etcd"),
+    ] {
+        let Some(source) = Site::primary(kind, 1, &[]).await else {
+            continue;
+        };
+        let revision = put(&source.client(), "k", "v").await;
+        let (first, mut second) = (source.standby(1).await, source.standby(1).await);
+        first.reached(revision).await;
+        second.reached(revision).await;
+        first.succeed(0, &["promote"]).await;
+        second.refuses(&["promote"], cause).await;
+        first.refuses(&["abort"], "cannot be aborted").await;
+        if kind == Kind::Keystead {
+            source.refuses(&UNDO, first.endpoint(0)).await;
+            second.reports(first.endpoint(0)).await;
+        }
+
+        second.follow(&first.endpoints());
+        second.reached(put(&first.client(), "k", "w").await).await;
+        let timeline = first.status_when(0, "a status", |_| true).await["timeline"].take();
+        assert_eq!(timeline["branch_revision"], revision);
+        assert_eq!(second.succeed(0, &["status"]).await["timeline"], timeline);
+    }
+}
+
+#[tokio::test]
+async fn an_abort_ends_a_promotion_and_lets_the_source_continue() {
+    for kind in [Kind::Keystead, Kind::Etcd] {
+        interrupt_a_promotion(kind, async |_, standby| {
+            assert_eq!(standby.succeed(0, &["abort"]).await["aborted"], true);
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_source_that_continues_ends_the_promotion() {
+    interrupt_a_promotion(Kind::Keystead, async |source, _| {
+        source.succeed(0, &UNDO).await;
+    })
+    .await;
+    interrupt_a_promotion(Kind::Etcd, async |source, _| {
+        assert!(source.run(0, &["alarm", "disarm"]).await.status.success());
+    })
+    .await;
+}
+
+async fn interrupt_a_promotion(kind: Kind, end: impl AsyncFn(&Site, &Site)) {
+    let Some(source) = Site::primary(kind, 1, &[]).await else {
+        return;
+    };
+    let (client, standby) = (source.client(), source.standby(1).await);
+    standby.reached(put(&client, "k", "v").await).await;
+    set_alarm(&standby, AlarmAction::Activate).await;
+    // The promotion waits for this lease of etcd, or for the demotion of Keystead, only after it has stopped the source.
+    if kind == Kind::Etcd {
+        client
+            .grant(Duration::from_secs(600))
+            .await
+            .expect("a lease");
+    }
+    let interrupt = async {
+        let status = standby.reports("a promotion is under way").await;
+        assert_eq!(status["promotion"]["stage"], "begun");
+        let stopped = match kind {
+            Kind::Keystead => "role:DEMOTED",
+            Kind::Etcd => "memberID:7738725071487066468",
+        };
+        eventually("the end of the source's writes", async || {
+            let errors = source.cluster.status(0).await.ok()?.errors;
+            errors.concat().contains(stopped).then_some(())
+        })
+        .await;
+        end(&source, &standby).await;
+        set_alarm(&standby, AlarmAction::Deactivate).await;
+    };
+    let (promoted, ()) = tokio::join!(standby.command(0, &["promote"]), interrupt);
+    assert!(!promoted.status.success(), "{promoted:?}");
+    standby.reached(put(&client, "k", "w").await).await;
+    standby.succeed(0, &["promote"]).await;
+}
+
+#[tokio::test]
+async fn a_source_hands_over_while_a_member_is_down() {
+    let mut source = Site::keystead(3).await;
+    let revision = put(&source.client(), "k", "v").await;
+    // After their restart, the others do not know which release the third member runs.
+    source.kill();
+    (0..2).for_each(|member| source.cluster.member(member).launch());
+    let standby = source.standby(1).await;
+    standby.reached(revision).await;
+    let promoted = standby.succeed(0, &["promote"]).await;
+    assert_eq!(promoted["warnings"], serde_json::json!([]));
+    source.cluster.member(2).launch();
+    let knows = |status: &serde_json::Value| status["successor"]["stage"] == "committed";
+    source.status_when(2, "the successor", knows).await;
+}
+
+#[tokio::test]
+async fn two_primaries_are_told_and_only_one_passes_the_health_check() {
+    let old = Site::keystead(1).await;
+    let new = old.standby(1).await;
+    new.reached(put(&old.client(), "k", "v").await).await;
+    let promoted = new.command(0, &["promote", "--force"]).await;
+    let warning = String::from_utf8_lossy(&promoted.stderr);
+    assert!(warning.contains("two primaries"), "{promoted:?}");
+
+    for site in [&old, &new] {
+        shows(site, "/metrics", "keystead_standby_two_primaries 1").await;
+        site.reports("accepts writes too").await;
+    }
+    shows(&old, "/health", "SUPERSEDED").await;
+    shows(&old, "/readyz", "has taken over").await;
+    shows(&new, "/health", r#""true""#).await;
+
+    old.succeed(0, &["resume"]).await;
+    shows(&old, "/health", r#""true""#).await;
+    shows(&new, "/health", "SUPERSEDED").await;
+}
+
+#[tokio::test]
+async fn an_old_primary_keeps_the_writes_that_its_successor_lacks() {
+    let mut old = Site::keystead(1).await;
+    let new = old.standby(1).await;
+    new.reached(put(&old.client(), "k", "v").await).await;
+    new.succeed(0, &["promote", "--force"]).await;
+    let lost = put(&old.client(), "k", "lost").await;
+    old.succeed(0, &["demote"]).await;
+    old.follow(&new.endpoints());
+    let status = old.reports("keeps its data").await;
+    assert!(
+        status["held"] == true && status["revision"] == lost,
+        "{status}"
+    );
+}
