@@ -1,0 +1,152 @@
+"""A cluster of one member, Keystead or etcd, as its clients and its operator reach it."""
+
+import json
+import shutil
+import subprocess
+import time
+from base64 import b64decode, b64encode
+from typing import Any
+
+from ledger import HEAD, PREFIX, PROGRESS, BrokenRule, Entry, State, Write
+from link import Link
+from programs import ORACLE, PATIENCE_SECS, Machine, http, keystead, run
+
+# No lease expires during a run.
+LEASE_TTL_SECS = 36_000
+# A short log makes a standby that was away take a snapshot.
+SEGMENT_BYTES = 1 << 20
+
+Json = dict[str, Any]
+
+
+class Cluster:
+    def __init__(self, name: str, machine: Machine) -> None:
+        self.name = name
+        self.is_etcd = False
+        # The cluster to which `link` leads. With one, Keystead starts with --standby-of.
+        self.source: Cluster | None = None
+        self.port = machine.port()
+        self.link = Link(self.port)
+        self.directory = machine.directory / name
+        self.quota_bytes = 1 << 30
+        self._peer_url = f"http://127.0.0.1:{machine.port()}"
+        self._machine = machine
+        self._process: subprocess.Popen[str] | None = None
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def runs(self) -> bool:
+        return self._process is not None
+
+    @property
+    def member_flags(self) -> list[str]:
+        """The flags that a restore and the member share."""
+        return [
+            f"--name={self.name}",
+            f"--data-dir={self.directory}",
+            f"--initial-cluster={self.name}={self._peer_url}",
+            f"--initial-advertise-peer-urls={self._peer_url}",
+        ]
+
+    def start(self) -> None:
+        if self._process:
+            return
+        command = [str(ORACLE / "etcd")] if self.is_etcd else keystead("serve", f"--wal-segment-bytes={SEGMENT_BYTES}")
+        command += [
+            *self.member_flags,
+            f"--listen-peer-urls={self._peer_url}",
+            f"--listen-client-urls=http://127.0.0.1:{self.port}",
+            f"--advertise-client-urls=http://127.0.0.1:{self.port}",
+            f"--quota-backend-bytes={self.quota_bytes}",
+            *([f"--standby-of={self.link.endpoint}"] if self.source else []),
+        ]
+        self._process = self._machine.serve(self.name, command)
+        deadline = time.monotonic() + PATIENCE_SECS
+        while "leader" not in (self.call("maintenance/status") or {}):
+            self.check_process()
+            if time.monotonic() > deadline:
+                raise BrokenRule(PROGRESS, f"{self} does not start")
+            time.sleep(0.05)
+
+    def check_process(self) -> None:
+        if self._process and self._process.poll() is not None:
+            raise BrokenRule(PROGRESS, f"{self} has exited with {self._process.returncode}")
+
+    def kill(self) -> None:
+        if self._process:
+            self._process.kill()
+            self._process.wait()
+            self._process = None
+
+    def erase(self) -> None:
+        self.kill()
+        shutil.rmtree(self.directory, ignore_errors=True)
+
+    def command(self, *arguments: object) -> list[str]:
+        return keystead(f"--endpoints=127.0.0.1:{self.port}", *arguments)
+
+    def standby(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return run(self.command(f"--command-timeout={PATIENCE_SECS}s", "standby", *arguments))
+
+    def status(self) -> Json:
+        """What `standby status` prints. Empty for etcd, and for a cluster that does not run."""
+        printed = self.standby("status", "-w", "json").stdout if self.runs and not self.is_etcd else ""
+        status: Json = json.loads(printed or "{}")
+        return status
+
+    def health(self) -> str:
+        """`healthy`, or the reason of the failed health check."""
+        code, body = http(self.port, "/health")
+        return "healthy" if code == 200 else str(json.loads(body)["reason"]) if code == 503 else "silent"
+
+    def header(self) -> Json:
+        header: Json = (self.call("maintenance/status") or {}).get("header", {})
+        return header
+
+    def call(self, method: str, **request: object) -> Json | None:
+        """Calls the JSON gateway. Returns `None` if the call has failed."""
+        code, body = http(self.port, f"/v3/{method}", json.dumps(request))
+        return json.loads(body) if code == 200 else None
+
+    def read(self) -> State | None:
+        answer = self.call("kv/range", **prefixed(PREFIX), serializable=True)
+        if answer is None:
+            return None
+        return {decode(kv["key"]): Entry(decode(kv["value"]), int(kv.get("lease", 0))) for kv in answer.get("kvs", [])}
+
+    def write(self, write: Write, parent: Write) -> bool:
+        """Returns whether the write was acknowledged."""
+        compare: Json = {"target": "VERSION", "version": 0}
+        if HEAD in parent.state:
+            compare = {"target": "VALUE", "value": encode(parent.state[HEAD].value)}
+        changes: list[Json] = [
+            {"request_put": {"key": encode(key), "value": encode(entry.value), "lease": entry.lease}}
+            for key, entry in sorted(write.state.items() - parent.state.items())
+        ]
+        changes += [{"request_delete_range": {"key": encode(key)}} for key in parent.state.keys() - write.state.keys()]
+        answer = self.call("kv/txn", compare=[compare | {"key": encode(HEAD)}], success=changes)
+        return bool(answer and answer.get("succeeded"))
+
+    def grant(self) -> int:
+        """Returns a new lease, or 0."""
+        return int((self.call("lease/grant", TTL=LEASE_TTL_SECS) or {}).get("ID", 0))
+
+    def has_lease(self, lease: int) -> bool:
+        return int((self.call("lease/timetolive", ID=lease) or {}).get("TTL", 0)) >= 0
+
+    def renews(self, lease: int) -> bool:
+        return int((self.call("lease/keepalive", ID=lease) or {}).get("result", {}).get("TTL", 0)) > 0
+
+
+def prefixed(prefix: str) -> Json:
+    return {"key": encode(prefix), "range_end": encode(prefix[:-1] + chr(ord(prefix[-1]) + 1))}
+
+
+def encode(text: str) -> str:
+    return b64encode(text.encode()).decode()
+
+
+def decode(text: str) -> str:
+    return b64decode(text).decode()

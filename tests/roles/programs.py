@@ -1,0 +1,108 @@
+"""The programs that the judge runs, with their ports, their directory and their wall clock."""
+
+import contextlib
+import os
+import socket
+import subprocess
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+
+ORACLE = Path(__file__).resolve().parents[1] / "oracle/bin"
+FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+# Below the ports that the system assigns, so that a killed member finds its port free.
+PORT_BLOCKS = range(30_000, 32_000, 16)
+# How long anything may take that must happen. Only a broken rule waits this long.
+PATIENCE_SECS = 60
+
+
+class Machine:
+    """Starts programs, and kills them when it is closed."""
+
+    def __init__(self, directory: Path, planted: str | None) -> None:
+        self.directory = directory
+        self._planted = planted
+        self._processes: list[subprocess.Popen[str]] = []
+        self._reservation = reserve_ports()
+        self._last_port: int = self._reservation.getsockname()[1]
+
+    def port(self) -> int:
+        self._last_port += 1
+        return self._last_port
+
+    def serve(self, name: str, command: list[str]) -> subprocess.Popen[str]:
+        """Starts a program that has a log and a clock of this name."""
+        environment = os.environ | {"TMPDIR": str(self.directory)}
+        if self._planted:
+            environment["KEYSTEAD_FAILPOINT"] = self._planted
+        if FAKETIME:
+            clock = self.directory / f"{name}.clock"
+            if not clock.exists():
+                self.set_clock(name, "+0")
+            environment |= {
+                "LD_PRELOAD": str(FAKETIME),
+                "FAKETIME_TIMESTAMP_FILE": str(clock),
+                "FAKETIME_CACHE_DURATION": "1",
+                "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            }
+        with (self.directory / f"{name}.log").open("a") as log:
+            self._processes.append(subprocess.Popen(command, stdout=log, stderr=log, env=environment, text=True))
+        return self._processes[-1]
+
+    def begin(self, command: list[str]) -> subprocess.Popen[str]:
+        """Starts a command whose output is short."""
+        self._processes.append(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
+        return self._processes[-1]
+
+    def set_clock(self, name: str, offset: str) -> None:
+        draft = self.directory / "clock"
+        draft.write_text(f"{offset}\n")
+        draft.replace(self.directory / f"{name}.clock")
+
+    def has_hit_bug(self) -> bool:
+        logs = self.directory.glob("*.log") if self._planted else []
+        return any(f"failpoint hit: {self._planted}" in log.read_text(errors="replace") for log in logs)
+
+    def close(self) -> None:
+        for process in self._processes:
+            process.kill()
+            process.wait()
+            # libfaketime removes its shared memory only at a clean exit.
+            for leftover in Path("/dev/shm").glob(f"*faketime_*_{process.pid}"):
+                leftover.unlink(missing_ok=True)
+        self._reservation.close()
+
+
+def reserve_ports() -> socket.socket:
+    """Listens on the first port of a block, so that no other judge takes the block."""
+    for first in PORT_BLOCKS:
+        with contextlib.suppress(OSError), contextlib.ExitStack() as undo:
+            reservation = undo.enter_context(socket.create_server(("127.0.0.1", first)))
+            for port in range(first + 1, first + PORT_BLOCKS.step):
+                socket.create_server(("127.0.0.1", port)).close()
+            undo.pop_all()
+            return reservation
+    raise OSError("no block of ports is free")
+
+
+def keystead(*arguments: object) -> list[str]:
+    return [os.environ["KEYSTEAD_BIN"], *map(str, arguments)]
+
+
+def run(command: list[str]) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, capture_output=True, text=True, timeout=2 * PATIENCE_SECS)
+
+
+def http(port: int, path: str, body: str | None = None) -> tuple[int, str]:
+    """Returns the status and the body, or the status 0 if there was no answer."""
+    with contextlib.closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_SECS)) as connection:
+        try:
+            connection.request("POST" if body else "GET", path, body)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        except (OSError, HTTPException) as error:
+            return 0, str(error)
+
+
+def metric(port: int, name: str) -> float | None:
+    lines = http(port, "/metrics")[1].splitlines()
+    return next((float(line.split()[1]) for line in lines if line.startswith(f"{name} ")), None)

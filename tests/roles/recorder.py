@@ -1,0 +1,100 @@
+"""`keystead backup run` with links to all clusters, and the check that its lag tells the truth."""
+
+import re
+import shutil
+import subprocess
+import time
+from math import inf
+
+from cluster import Cluster
+from ledger import NO_LAG, BrokenRule, Ledger, Write
+from link import Link
+from programs import Machine, keystead, metric, run
+
+NAME = "recorder"
+# How much older than its lag a backup may be: a feed confirms twice a second that it has everything.
+SLACK_SECS = 2
+
+
+class Recorder:
+    def __init__(self, machine: Machine, clusters: list[Cluster], ledger: Ledger) -> None:
+        self.place = machine.directory / "backup"
+        self.links = [Link(cluster.port) for cluster in clusters]
+        self._port = machine.port()
+        self._machine = machine
+        self._ledger = ledger
+        self._process: subprocess.Popen[str] | None = None
+        # Serves what a restore gives, and has no other part in the run.
+        self._trial = Cluster("trial", machine)
+        # The flags that name the first state that was restored.
+        self._oldest: list[str] = []
+
+    @property
+    def runs(self) -> bool:
+        """It may refuse a cluster at its start, which is one way to say that it cannot follow."""
+        return self._process is not None and self._process.poll() is None
+
+    def start(self) -> None:
+        if not self.runs:
+            endpoints = ",".join(link.endpoint for link in self.links)
+            flags = [f"--http=127.0.0.1:{self._port}", "--snapshot-interval=15s"]
+            command = keystead(f"--endpoints={endpoints}", "backup", "run", self.place, *flags)
+            self._process = self._machine.serve(NAME, command)
+
+    def kill(self) -> None:
+        if self._process:
+            self._process.kill()
+            self._process.wait()
+
+    def close(self) -> None:
+        for link in [*self.links, self._trial.link]:
+            link.close()
+
+    def empty(self) -> None:
+        for entry in self.place.glob("*"):
+            shutil.rmtree(entry, ignore_errors=True) if entry.is_dir() else entry.unlink(missing_ok=True)
+        self._oldest = []
+
+    def lag_secs(self) -> float:
+        lag = metric(self._port, "keystead_backup_lag_seconds")
+        return inf if lag is None else lag
+
+    def lie(self) -> str | None:
+        """Restores the backup, and says in what way it is older than its lag."""
+        promised = time.monotonic() - self.lag_secs() - SLACK_SECS
+        due = [write for write in self._ledger.writes[1:] if write.committed < promised]
+        if not due:
+            return None
+        restored = self._restore()
+        if isinstance(restored, str):
+            return f"the lag promises {due[-1]}, but the restore fails: {restored}"
+        # Of two primaries either may be recorded, as long as it passes its health check.
+        is_outdated = restored.newest_until < promised and due[-1].committed > restored.committed
+        return f"the lag promises {due[-1]}, but a restore gives {restored}" if is_outdated else None
+
+    def check_retention(self) -> None:
+        """No run lasts as long as the retention, whatever the clock says."""
+        if self._oldest:
+            file = self._machine.directory / "oldest.db"
+            restore = run(keystead("backup", "restore", self.place, *self._oldest, "--snapshot-file", file))
+            file.unlink(missing_ok=True)
+            if restore.returncode:
+                raise BrokenRule(NO_LAG, f"the state of {' '.join(self._oldest)} is gone: {restore.stderr}")
+
+    def _restore(self) -> Write | str:
+        """Returns the restored write, or the error."""
+        trial = self._trial
+        restore = run(keystead("backup", "restore", self.place, *trial.member_flags))
+        try:
+            if restore.returncode:
+                return restore.stderr.strip()
+            trial.start()
+            health, state = trial.health(), trial.read()
+        finally:
+            trial.erase()
+        if health != "healthy" or state is None:
+            raise BrokenRule(NO_LAG, f"a restored member does not serve: {health}")
+        if not self._oldest:
+            chain, revision = re.findall(r"chain (\w+) up to revision (\d+)", restore.stderr)[0]
+            self._oldest = ["--chain", chain, "--revision", revision]
+        return self._ledger.identify(state, "the backup", NO_LAG)

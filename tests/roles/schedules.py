@@ -1,0 +1,115 @@
+"""The fixed schedules, and the random ones of the search. steps.py says what each step does."""
+
+import random
+from collections.abc import Iterator
+
+from ledger import NO_LAG, ONE_PRIMARY, WHOLE_STATE
+from link import TRAPS
+from steps import Steps
+from world import FOLLOWING
+
+# Each rule in the situations that have broken it.
+FIXED = {
+    "hand-over": """
+        found a, follow b a, follow c a, until b current, until c current,
+        promote b after stop, until a ROLE DEMOTED, undo a, heal b, until a healthy, until b current,
+        promote b after commit, undo a, restart b, heal b, abort b, until a healthy, until b current,
+        promote b, until b healthy, promote c, until c ROLE STANDBY,
+        point c b, until c current, force c, check, until b SUPERSEDED
+    """,
+    "whole state": """
+        found a, follow b a, follow c a, until b current, until c current,
+        strand c, until c ROLE LOADING, force c,
+        found a, check, cut b, restart b, check, force b
+    """,
+    "backup": """
+        found a etcd, follow b a, backup start, until b current, until recorder current,
+        clock recorder +30d, promote b, until b healthy, until recorder current, check,
+        clock recorder +0, backup empty, check, until recorder current, check, restore c backup
+    """,
+}
+
+# A bug, the rule that it must break, and a schedule that meets it.
+PLANTED = {
+    "hand_over_twice": (
+        ONE_PRIMARY,
+        """found a, follow b a, follow c a, until b current, until c current,
+        promote c before stop, promote b, until b healthy, heal c, until bug hit, promote c, until c healthy""",
+    ),
+    "forget_lost_source": (WHOLE_STATE, "found a, follow b a, until b current, found a, check"),
+    "promote_half_loaded": (WHOLE_STATE, "found a, follow b a, until b current, strand b, force b"),
+    "trust_vanished_backup": (NO_LAG, "found a, backup start, until recorder current, backup empty, check"),
+}
+
+
+def parse(schedule: str) -> list[str]:
+    return [step.strip() for step in schedule.split(",")]
+
+
+def search(steps: Steps, seed: int, length: int, has_etcd: bool) -> Iterator[str]:
+    """Each choice depends on the roles at its time, so a seed repeats a run only as far as the timing is the same."""
+    chance = random.Random(seed)
+    kind = "etcd" if has_etcd and chance.random() < 0.35 else "keystead"
+    yield from [f"found a {kind}", "follow b a", "follow c a", "backup start", "until b current"]
+    for _ in range(length):
+        weights, choices = zip(*options(steps, chance), strict=True)
+        yield from parse(chance.choices(choices, weights)[0])
+        if chance.random() < 0.4:
+            yield f"pause {chance.choice([0.3, 1, 2.5])}"
+    for cluster in steps.world.clusters:
+        yield from [f"start {cluster}", f"heal {cluster}"]
+    yield from ["backup heal", "backup start", "pause 4", "check"]
+
+
+def options(steps: Steps, chance: random.Random) -> Iterator[tuple[float, str]]:
+    """What can be done now, with weights. Repairs weigh more than faults, so that most steps meet working clusters."""
+    world = steps.world
+    yield 5, "check"
+    yield 1.5, "backup " + chance.choice(["kill", "empty", "cut"])
+    yield 0 if world.recorder.runs else 6, "backup start"
+    yield 0 if world.recorder.links[0].is_whole else 6, "backup heal"
+    yield 1.5, f"clock {chance.choice(['recorder', 'recorder', *'abc'])} {chance.choice(['+30d', '-1d', '+0'])}"
+    primaries = [one for one in world.running() if world.known[one].health == "healthy"]
+    for one in world.clusters:
+        known = world.known[one]
+        other = chance.choice(
+            [it for it in primaries if it is not one] or [it for it in world.clusters if it is not one]
+        )
+        bump = chance.choice(["", "bump"])
+        is_source = any(it.source is one for it in world.clusters)
+        is_idle = not (one.source in primaries and known.health in FOLLOWING) or known.is_held
+        yield 2.5 if is_idle and primaries != [one] else 0.2, f"follow {one} {other}, pause 1"
+        yield 0.4 if is_source else 0.1, f"found {one} {'etcd' if one.is_etcd else 'keystead'}"
+        yield 0.4, f"restore {one} backup {bump}"
+        yield 0.8 if steps.snapshots else 0, f"restore {one} snapshot {bump}"
+        yield 0 if one.link.is_whole else 6, f"heal {one}"
+        if not one.runs:
+            yield 8, f"start {one}"
+            continue
+        yield 1, f"{chance.choice(['kill', 'restart'])} {one}"
+        yield 0.7, f"save {one}"
+        is_stopped = known.health.startswith(("ROLE DEMOTED", "ALARM"))
+        yield 3 if is_stopped else 0, f"undo {one}"
+        yield 1 if one in primaries else 0, f"compact {one}"
+        if one.is_etcd:
+            continue
+        yield 3 if is_idle and one.source is not other else 0.3, f"point {one} {other}"
+        yield 0.7 if primaries else 4, f"force {one} {chance.choice([0, 1000000, 1000000])}"
+        yield 3 if known.is_held or known.health == "SUPERSEDED" else 0.1, f"resume {one}"
+        if known.health not in FOLLOWING:
+            yield 2 if len(primaries) > 1 or known.health == "SUPERSEDED" else 0.5, f"demote {one}"
+        elif source := one.source:
+            weight = 0.3 if is_idle else 1
+            yield 1, f"{chance.choice(['cut', 'stall'])} {one}"
+            yield 3 if known.may_take_over else 0.2, f"abort {one}"
+            yield 4 * weight, f"switch {one}"
+            yield 0.7 if not is_idle and known.head else 0, f"strand {one}"
+            rival = next(it for it in world.clusters if it not in (one, source))
+            meddlings = [f"restart {one}", f"cut {one}", f"abort {one}", f"force {one}"]
+            if source.runs:
+                meddlings += [f"restart {source}", f"undo {source}", f"undo {source}"]
+            if rival.runs and not rival.is_etcd:
+                meddlings += [f"promote {rival}", f"promote {rival} {chance.choice(TRAPS)}"]
+            meddling = ", ".join(chance.sample(meddlings, chance.randint(1, 3)))
+            bypass = chance.choice(["", f"bypass {one}, "])
+            yield 7 * weight, f"promote {one} {chance.choice(TRAPS)}, {bypass}{meddling}, heal {one}"
