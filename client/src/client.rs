@@ -88,8 +88,13 @@ impl Client {
     /// # Errors
     /// `InvalidArgument`: the endpoint is not valid.
     pub fn at(&self, endpoint: impl Into<String>) -> Result<Client> {
+        self.among(vec![endpoint.into()])
+    }
+
+    /// Like [`Client::at`], for several endpoints.
+    pub(crate) fn among(&self, endpoints: Vec<String>) -> Result<Client> {
         let connect = ConnectOptions {
-            endpoints: vec![endpoint.into()],
+            endpoints,
             sync_interval: None,
             ..ConnectOptions::clone(&self.connect)
         };

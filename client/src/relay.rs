@@ -78,6 +78,14 @@ impl Relay {
     }
 }
 
+/// A client with the same options and a connection of its own, which uses only these endpoints.
+///
+/// # Errors
+/// See [`Client::at`].
+pub fn client_among(client: &Client, endpoints: Vec<String>) -> Result<Client> {
+    client.among(endpoints)
+}
+
 /// A stream of watches. Dropping it ends them.
 pub struct RelayedWatch {
     requests: Sender<WatchRequest>,

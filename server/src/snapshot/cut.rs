@@ -32,10 +32,21 @@ pub struct FileCut {
 /// # Errors
 /// Every [`FileProblem`] except those of the digest.
 pub fn cut(path: &Path) -> Result<FileCut, FileError> {
-    read(path).map_err(|problem| problem.of(path))
+    read(path, i64::MAX).map_err(|problem| problem.of(path))
 }
 
-fn read(path: &Path) -> Result<FileCut, FileProblem> {
+/// The changes of keys at one revision of a snapshot file. `None` if a compaction may have removed some. Blocks.
+///
+/// # Errors
+/// Those of [`cut`].
+pub fn rows_at(path: &Path, revision: i64) -> Result<Option<Vec<CopiedRow>>, FileError> {
+    let cut = read(path, revision).map_err(|problem| problem.of(path))?;
+    let rows = (cut.revision == revision).then_some(cut.last_rows);
+    Ok((revision > cut.compacted).then(|| rows.unwrap_or_default()))
+}
+
+/// Leaves out the rows after the revision `last`.
+fn read(path: &Path, last: i64) -> Result<FileCut, FileProblem> {
     let buckets = Source::open(path, &Progress::default())?.buckets;
     let facts = buckets.facts()?;
     let compacted = facts.scheduled_compaction.max(facts.finished_compaction);
@@ -43,7 +54,7 @@ fn read(path: &Path) -> Result<FileCut, FileProblem> {
     // A compaction up to the last revision may have removed its rows.
     let (mut revision, mut last_rows) = (compacted.max(1), Vec::new());
     buckets.rows(|row| {
-        if row.revision.main > revision {
+        if row.revision.main > revision && row.revision.main <= last {
             revision = row.revision.main;
             last_rows.clear();
         }

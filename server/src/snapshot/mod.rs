@@ -27,7 +27,7 @@ mod status;
 mod unlinked_file;
 
 pub(crate) use adopt::adopt;
-pub use cut::{FileCut, cut};
+pub use cut::{FileCut, cut, rows_at};
 pub(crate) use difference::{Difference, DifferenceError};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};

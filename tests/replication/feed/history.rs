@@ -1,9 +1,10 @@
 //! What etcd's watch does not carry: leases, compactions and alarms.
 
-use keystead_feed::Why;
+use futures::{StreamExt, stream};
+use keystead_feed::{Earlier, Kinship, Why};
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, LeaseRevokeRequest, PutRequest};
-use keystead_tests::{Server, Session};
+use keystead_tests::{Kind, Server, Session};
 
 use super::compact;
 use super::consumer::{Consumer, client, write};
@@ -113,4 +114,35 @@ async fn a_refresh_has_everything_from_before_an_alarm() {
     assert_eq!(consumer.leases(), [(1, 1000)]);
     let hash = consumer.reader.store().hash_kv(revision).expect("a hash");
     assert_eq!(hash.compact_revision, compacted);
+}
+
+#[tokio::test]
+async fn a_feed_that_is_far_behind_needs_a_snapshot_which_proves_its_history() {
+    let Some(server) = Server::start(Kind::Etcd, &["--unsafe-no-fsync"], &[]).await else {
+        return;
+    };
+    let writer = client([&server], "root");
+    let mut consumer = Consumer::of(writer.clone()).await;
+    consumer.reach(write(&writer, "first", "").await).await;
+    consumer.restart().await;
+    let put = async |_| {
+        write(&writer, "key", "").await;
+    };
+    stream::iter(0..20_001).for_each_concurrent(200, put).await;
+    let why = consumer.needs_snapshot().await;
+    assert!(matches!(why, Why::TooFarBehind(20_001..)), "{why}");
+
+    let file = server.directory().join("db");
+    let (snapshot, _) = consumer.source.snapshot(&file).await.expect("a snapshot");
+    let mut earlier = Earlier {
+        cursor: consumer.cursor,
+        revision: consumer.revision(),
+        timeline: None,
+        gap: Some(why),
+    };
+    for expected in [Kinship::Continues, Kinship::Other] {
+        let kinship = Kinship::of(&snapshot, &file, &earlier).await;
+        assert_eq!(kinship.expect("a readable file"), expected);
+        earlier.cursor.position += 1;
+    }
 }

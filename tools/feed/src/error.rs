@@ -49,6 +49,9 @@ pub enum Why {
     /// Users or roles have changed. Only a snapshot has the hashes of their passwords.
     #[error("the source's users or roles have changed")]
     UsersChanged,
+    /// etcd would stall its writes while it sent so many revisions.
+    #[error("the source is {0} revisions ahead, and sending them would stall it")]
+    TooFarBehind(i64),
     /// The next revisions exceed the largest gRPC message.
     #[error("the revisions that follow are too large for a watch")]
     TooLarge,

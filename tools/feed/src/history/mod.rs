@@ -3,6 +3,7 @@
 //! A poll ends by reading the source's revision. Its result is delivered only after that revision, so the end of a lease
 //! follows the deletions of its keys, and a compaction follows the revisions that it removes.
 
+mod backlog;
 mod digest;
 mod leases;
 mod poll;
@@ -12,7 +13,7 @@ mod session;
 use std::time::Duration;
 
 use keystead_client::relay::Relay;
-use keystead_proto::internal::{Copy, Cursor, Record, RecordKind};
+use keystead_proto::internal::{CopiedRow, Copy, Cursor, Record, RecordKind};
 use keystead_proto::replication::{Batch, Change};
 use keystead_server::snapshot::FileCut;
 use keystead_state::Format;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::error::{FeedError, Why};
 use crate::patience::Patience;
+use backlog::Backlog;
 use digest::Digest;
 use leases::Leases;
 use poll::Poll;
@@ -43,6 +45,7 @@ const REFRESH_RECHECKS: usize = 4096;
 pub(crate) struct History {
     relay: Relay,
     cursor: Cursor,
+    backlog: Backlog,
     leases: Leases,
     /// When the leases are listed next.
     listing_due: Instant,
@@ -59,6 +62,7 @@ impl History {
         Self {
             relay,
             cursor,
+            backlog: Backlog::default(),
             leases: Leases::default(),
             listing_due: Instant::now(),
             compacted: 0,
@@ -80,6 +84,7 @@ impl History {
             digest: digest.into(),
         };
         Self {
+            backlog: Backlog::after_snapshot(),
             leases: Leases::of_snapshot(&cut.leases),
             compacted: cut.compacted,
             ..Self::after(relay, cursor)
@@ -101,7 +106,7 @@ impl History {
     ) -> Result<Batch, FeedError> {
         let mut session = match self.session.take() {
             Some(session) => session,
-            None => Session::open(&self.relay, self.cursor).await?,
+            None => Session::open(&self.relay, self.cursor, &mut self.backlog).await?,
         };
         if let Err(error) = self.gather(&mut session, refresh).await {
             return Err(self.explain(session, error).await);
@@ -119,6 +124,7 @@ impl History {
     ) -> Result<(), FeedError> {
         let mut gathered_at = None;
         loop {
+            self.backlog.admit(session.unsent())?;
             if refresh.has_changed().unwrap_or(false) {
                 refresh.mark_unchanged();
                 (self.is_refreshing, session.confirmed) = (true, None);
@@ -234,6 +240,12 @@ impl History {
         }
         self.is_refreshing = false;
     }
+}
+
+/// Whether `rows` are those of the cursor's revision. `None` if the cursor does not tell.
+pub(crate) fn has_rows(cursor: Cursor, rows: &[CopiedRow]) -> Option<bool> {
+    let expected = Digest::from(cursor.digest).rows;
+    (expected != 0).then(|| digest::of_rows(rows) == expected)
 }
 
 fn change(end: Cursor, copy: &Copy) -> Change {

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use keystead_client::relay::Relay;
-use keystead_client::{Code, Error, Kind, Outcome};
+use keystead_client::{Error, Kind};
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{
     AuthStatusRequest, AuthStatusResponse, LeaseLeasesRequest, LeaseLeasesResponse,
@@ -13,11 +13,11 @@ use keystead_proto::etcdserverpb::{
     WatchCreateRequest, WatchRequest,
 };
 use keystead_proto::internal::{CopiedLease, Cursor};
-use prost::Message;
 use tokio::time::timeout;
 
 use super::digest::{self, Digest};
 use super::leases::Listing;
+use crate::call::read;
 use crate::error::{FeedError, Why};
 use crate::patience::Patience;
 
@@ -157,20 +157,4 @@ pub(super) fn create(request: WatchCreateRequest) -> WatchRequest {
     WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(request)),
     }
-}
-
-async fn read<A: Message + Default>(
-    relay: &Relay,
-    path: &'static str,
-    request: impl Message,
-) -> Result<A, Error> {
-    let answer = relay.read(path, &request.encode_to_vec()).await?;
-    A::decode(answer).map_err(|error| Error {
-        kind: Kind::Internal,
-        code: Code::Internal,
-        message: format!("the answer to {path} is malformed: {error}"),
-        outcome: Outcome::NotApplied,
-        retryable: false,
-        endpoint: String::new(),
-    })
 }

@@ -69,6 +69,10 @@ impl Revisions {
         self.unconfirmed.is_none() && self.received >= revision
     }
 
+    pub(super) fn received(&self) -> i64 {
+        self.received
+    }
+
     pub(super) fn queued_bytes(&self) -> usize {
         self.queued_bytes
     }

@@ -9,6 +9,7 @@ use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use keystead_proto::internal::Cursor;
 use tokio::time::Instant;
 
+use super::backlog::Backlog;
 use super::digest::Digest;
 use super::poll::{self, Poll, Polled};
 use super::revisions::Revisions;
@@ -39,10 +40,15 @@ pub(super) enum Polling {
 }
 
 impl Session {
-    pub(super) async fn open(relay: &Relay, cursor: Cursor) -> Result<Self, FeedError> {
+    pub(super) async fn open(
+        relay: &Relay,
+        cursor: Cursor,
+        backlog: &mut Backlog,
+    ) -> Result<Self, FeedError> {
         let mut watch = relay.watch().await?;
         let head = poll::confirm(relay, cursor).await?;
         let revision = cursor.position as i64;
+        backlog.admit(head - revision)?;
         // Fragments are not requested, because etcd needs quadratic time to cut a response with many events.
         watch.send(&poll::create(WatchCreateRequest {
             key: "\0".into(),
@@ -112,6 +118,11 @@ impl Session {
             *silent_since = Instant::now();
         }
         Ok(())
+    }
+
+    /// How many revisions the watch has not sent yet.
+    pub(super) fn unsent(&self) -> i64 {
+        self.head - self.revisions.received()
     }
 
     /// Whether the watch has caught up with a finished poll.

@@ -1,0 +1,21 @@
+//! A call that changes nothing, past the client's namespace.
+
+use keystead_client::relay::Relay;
+use keystead_client::{Code, Error, Kind, Outcome};
+use prost::Message;
+
+pub(crate) async fn read<A: Message + Default>(
+    relay: &Relay,
+    path: &'static str,
+    request: impl Message,
+) -> Result<A, Error> {
+    let answer = relay.read(path, &request.encode_to_vec()).await?;
+    A::decode(answer).map_err(|error| Error {
+        kind: Kind::Internal,
+        code: Code::Internal,
+        message: format!("the answer to {path} is malformed: {error}"),
+        outcome: Outcome::NotApplied,
+        retryable: false,
+        endpoint: String::new(),
+    })
+}
