@@ -19,6 +19,7 @@ use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row};
 use keystead_proto::internal::Timeline;
 use keystead_raft::first_applied_state;
+use keystead_state::timeline::is_fence;
 use keystead_storage::data_dir::{DataDirError, RestoredDir};
 
 use super::buckets::{Buckets, Facts, FileRow};
@@ -162,6 +163,8 @@ pub(super) fn build(
             .restore_entries(what.keep_leases, what.parent.as_ref(), cut.revision);
     store.rows(last_row(&mut cut, last, what.bump_revision)?)?;
     facts.tables.members = founding.initial_members;
+    // The alarms of a promotion have stopped an etcd, and say nothing about its data.
+    facts.tables.alarms.retain(|it| !is_fence(it.member_id));
     store.finish(&cut, &[facts.tables.entries(), further].concat())?;
     let revision = cut.revision;
     Ok(Restored { revision, keys })
