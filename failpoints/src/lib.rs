@@ -117,11 +117,13 @@ pub enum Failpoint {
     ForgetLostSource,
     /// A forced promotion during a load keeps the part that was loaded.
     PromoteHalfLoaded,
+    /// A recorder reports no lag although objects that a restore needs have vanished.
+    TrustVanishedBackup,
 }
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 51] = [
+    pub const ALL: [Failpoint; 52] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -173,6 +175,7 @@ impl Failpoint {
         Failpoint::HandOverTwice,
         Failpoint::ForgetLostSource,
         Failpoint::PromoteHalfLoaded,
+        Failpoint::TrustVanishedBackup,
     ];
 
     /// The value of the environment variable that enables it.
@@ -229,6 +232,7 @@ impl Failpoint {
             Failpoint::HandOverTwice => "hand_over_twice",
             Failpoint::ForgetLostSource => "forget_lost_source",
             Failpoint::PromoteHalfLoaded => "promote_half_loaded",
+            Failpoint::TrustVanishedBackup => "trust_vanished_backup",
         }
     }
 }

@@ -1,13 +1,14 @@
 //! `backup`: keeps a continuous backup, and restores past states from it. Only `run` needs a server.
 
-use std::fs::Permissions;
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use keystead_backup::{self as backup, ChainId, Error, Options, Problem, Storage, Target};
+use keystead_backup::{
+    self as backup, ChainId, Error, Identities, Options, Problem, Recipient, Recipients, Scratch,
+    Storage, Target,
+};
 use keystead_server::{Config, snapshot};
 
 use crate::child::StopSignals;
@@ -23,7 +24,7 @@ use crate::{duration, service_log};
 /// A restored state that is known only for a time this much before the wanted one is worth a warning.
 const TIME_TOLERANCE: Duration = Duration::from_secs(5);
 
-/// Keeps every change in a directory or in S3, and restores any past state
+/// Keeps every change in a directory or a bucket, and restores any past state
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead backup run s3://backups/production")]
 pub enum Backup {
@@ -34,17 +35,28 @@ pub enum Backup {
     List(Place),
     /// Reads and replays the whole backup, and names what is missing or damaged
     #[command(after_help = "Example: keystead backup verify s3://backups/production")]
-    Verify(Place),
+    Verify(Readable),
 }
 
 /// Where the backup is.
 #[derive(Args)]
 pub struct Place {
-    /// A directory, or s3://BUCKET/PREFIX with the settings in the variables AWS_*
+    /// A directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX, with the settings in the variables
+    /// AWS_*, AZURE_* or GOOGLE_*
     url: String,
-    /// If no variable has credentials for S3, ask EC2's metadata service for those of this instance
+    /// If no variable has credentials for the bucket, ask the cloud's metadata service for those of this virtual machine
     #[arg(long)]
     instance_credentials: bool,
+}
+
+/// A backup, and the keys to read it.
+#[derive(Args)]
+pub struct Readable {
+    #[command(flatten)]
+    place: Place,
+    /// A file with a private key for an encrypted backup, as age-keygen writes it. May be repeated
+    #[arg(long, value_name = "FILE")]
+    identity: Vec<PathBuf>,
 }
 
 /// Stores a snapshot and then every change, until it is stopped
@@ -64,6 +76,9 @@ pub struct Run {
     /// How long to collect changes for one write. Longer intervals make fewer objects and more lag
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "1s")]
     write_interval: Duration,
+    /// Encrypt the data to this public key of age, which begins with age1. May be repeated
+    #[arg(long, value_name = "RECIPIENT", value_delimiter = ',')]
+    encrypt_to: Vec<Recipient>,
     /// The IP address and port for /metrics
     #[arg(long, value_name = "ADDRESS")]
     http: Option<SocketAddr>,
@@ -76,7 +91,7 @@ pub struct Run {
 )]
 pub struct Restore {
     #[command(flatten)]
-    place: Place,
+    from: Readable,
     /// Restore the last state that had this revision
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..), conflicts_with = "time")]
     revision: Option<i64>,
@@ -107,8 +122,8 @@ impl Backup {
                 warn(&listing.problems);
                 printer.print(&Answer::Backup(&listing))
             }
-            Backup::Verify(place) => {
-                with_scratch(async |scratch| verify(&place, printer, scratch).await).await
+            Backup::Verify(from) => {
+                with_scratch(async |scratch| verify(&from, printer, scratch).await).await
             }
         }
     }
@@ -127,6 +142,7 @@ impl Run {
         options.snapshot_interval = self.snapshot_interval;
         options.write_interval = self.write_interval;
         options.http = self.http;
+        options.recipients = Recipients::new(self.encrypt_to)?;
         let mut signals = StopSignals::listen()?;
         let storage = Storage::create(&self.place.url, self.place.instance_credentials)?;
         service_log::start("keystead_backup")?;
@@ -141,14 +157,16 @@ impl Restore {
             (None, Some(moment)) => Target::Time(moment.time.into()),
             (None, None) => Target::Newest,
         };
+        let identities = Identities::read(&self.from.identity)?;
         let request = |file| backup::Request {
             target,
             chain: self.chain,
+            identities,
             file,
             scratch: scratch.to_owned(),
         };
         if let Some(file) = &self.snapshot_file {
-            let restored = replay(&self.place, request(file.clone())).await?;
+            let restored = replay(&self.from.place, request(file.clone())).await?;
             let (keys, revision, file) = (restored.keys, restored.revision, file.display());
             anstream::eprintln!("Saved {keys} keys at revision {revision} to {file}");
             return Ok(());
@@ -164,7 +182,7 @@ impl Restore {
         let checked = snapshot::check_member(&config);
         checked.map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
         let file = scratch.join("restored.db");
-        let restored = replay(&self.place, request(file.clone())).await?;
+        let restored = replay(&self.from.place, request(file.clone())).await?;
         if has_peers(&config) && restored.is_last && self.revision.is_some() {
             anstream::eprintln!(
                 "Warning: this is the last revision in the backup. If the backup still runs, it may add leases or users to \
@@ -176,7 +194,7 @@ impl Restore {
             skip_hash_check: false,
             bump_revision,
             keep_leases: self.member.keep_leases,
-            parent: None,
+            parent: restored.timeline,
         };
         restore_member(program, config, what).await
     }
@@ -195,6 +213,13 @@ async fn replay(place: &Place, request: backup::Request) -> Result<backup::Resto
             "Warning: chain {other} goes further, to {end}. If the cluster has lost its data since, restore with --chain {other}"
         );
     }
+    if let Some(span) = restored.unrelated.filter(|it| Some(*it) != restored.higher) {
+        let (other, end) = (span.chain, span.last);
+        anstream::eprintln!(
+            "Warning: chain {other} has another history, up to {end}. If that is the cluster that you want, restore with \
+             --chain {other}"
+        );
+    }
     if let Target::Time(wanted) = target
         && wanted.since(time) > TIME_TOLERANCE
     {
@@ -206,8 +231,9 @@ async fn replay(place: &Place, request: backup::Request) -> Result<backup::Resto
     Ok(restored)
 }
 
-async fn verify(place: &Place, printer: Printer, scratch: &Path) -> Result<()> {
-    let verified = backup::verify(&place.open()?, scratch.to_owned()).await?;
+async fn verify(from: &Readable, printer: Printer, scratch: &Path) -> Result<()> {
+    let identities = Identities::read(&from.identity)?;
+    let verified = backup::verify(&from.place.open()?, identities, scratch.to_owned()).await?;
     let listing = &verified.listing;
     printer.print(&Answer::Backup(listing))?;
     if listing.problems.is_empty() {
@@ -227,11 +253,7 @@ async fn verify(place: &Place, printer: Printer, scratch: &Path) -> Result<()> {
 /// Runs `work` with a private temporary directory, which is also removed after a signal.
 async fn with_scratch(work: impl AsyncFnOnce(&Path) -> Result<()>) -> Result<()> {
     let mut signals = StopSignals::listen()?;
-    let mut scratch = tempfile::Builder::new();
-    scratch
-        .prefix("keystead-backup-")
-        .permissions(Permissions::from_mode(0o700));
-    let scratch = scratch.tempdir().map_err(Error::Temporary)?;
+    let scratch = Scratch::new()?;
     tokio::select! {
         done = work(scratch.path()) => return done,
         () = signals.next() => {}

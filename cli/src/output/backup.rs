@@ -59,6 +59,8 @@ pub(super) fn json(listing: &Listing) -> String {
         json!({
             "cluster_id": span.cluster_id,
             "chain": span.chain.to_string(),
+            "timeline": span.timeline.map(|id| format!("{id:016x}")),
+            "encrypted": span.is_encrypted,
             "first": point(span.first),
             "last": point(span.last),
             "snapshots": span.snapshots,

@@ -20,7 +20,7 @@ const REPLACE: Harm = |place, file| {
 const NEWER: Harm = |place, file| {
     edit(file, |bytes| {
         bytes.truncate(bytes.len() - 4);
-        bytes[8] = 2;
+        bytes[8] = 3;
         let checksum = crc32c::crc32c_append(crc32c::crc32c(name(place, file).as_bytes()), bytes);
         bytes.extend(checksum.to_le_bytes());
     });
@@ -59,8 +59,11 @@ async fn a_missing_or_damaged_object_is_named() {
         assert!(!verified.status.success(), "{verified:?}");
         let newest = place.restore_file(&[]);
         assert_eq!(newest.is_ok(), restorable == Some(4), "{newest:?}");
+        // The name of a missing head is not known.
+        let is_lost_head = file == &head && !file.exists();
+        let named = file.ancestors().nth(is_lost_head.into()).expect("a folder");
         for text in [errors(&verified), newest.unwrap_or_else(|error| error)] {
-            assert_says(&text, &name(&place, file));
+            assert_says(&text, &name(&place, named));
             assert_says(&text, verdict);
         }
         if let Some(revision) = restorable {

@@ -69,10 +69,19 @@ fn a_place_without_a_backup_is_refused() {
     let mut place = Place::new();
     // Nothing listens at these addresses, and no command may get as far as to call them.
     let nowhere = format!("http://{}", free_address());
-    let variables = ["AWS_ENDPOINT_URL", "AWS_METADATA_ENDPOINT"];
+    let variables = [
+        "AWS_ENDPOINT_URL",
+        "AWS_METADATA_ENDPOINT",
+        "AZURE_STORAGE_ENDPOINT",
+        "AZURE_MSI_ENDPOINT",
+        "GOOGLE_BASE_URL",
+    ];
     place
         .environment
         .extend(variables.map(|name| format!("{name}={nowhere}")));
+    let hosts =
+        ["GCE_METADATA_HOST", "GCE_METADATA_IP"].map(|name| format!("{name}={}", free_address()));
+    place.environment.extend(hosts);
     place.environment.push("AWS_ACCESS_KEY_ID=".to_owned());
     for (url, reason) in [
         (place.url.clone(), "cannot be used: No such file"),
@@ -83,6 +92,15 @@ fn a_place_without_a_backup_is_refused() {
         ),
         ("file://relative".to_owned(), "is no place for a backup"),
         ("s3:/bucket".to_owned(), "is no place for a backup"),
+        ("gs:bucket".to_owned(), "is no place for a backup"),
+        (
+            "az://container".to_owned(),
+            "there are no credentials for Azure",
+        ),
+        (
+            "gs://bucket".to_owned(),
+            "there are no credentials for Google",
+        ),
         ("s3:///prefix".to_owned(), "is no place for a backup"),
         (
             "s3://bucket/prefix".to_owned(),

@@ -1,6 +1,15 @@
 //! `keystead backup`: a restore to any point gives what the source had, or names what is missing.
 
+mod alerts;
+mod bucket;
+mod clock;
+mod clouds;
 mod damage;
+mod encryption;
+mod first_layout;
+mod histories;
+mod links;
+mod losses;
 mod mistakes;
 mod programs;
 mod recorders;
@@ -45,6 +54,19 @@ impl Place {
         }
     }
 
+    /// A prefix in a bucket of a local server.
+    fn in_s3(bucket: &str, endpoint: &str, secret: &str) -> Place {
+        let mut place = Place::new();
+        place.url = format!("s3://{bucket}/some/prefix");
+        place.environment.extend([
+            format!("AWS_ENDPOINT_URL={endpoint}"),
+            format!("AWS_METADATA_ENDPOINT=http://{}", free_address()),
+            "AWS_ACCESS_KEY_ID=key".to_owned(),
+            format!("AWS_SECRET_ACCESS_KEY={secret}"),
+        ]);
+        place
+    }
+
     /// The arguments of `env` for a command.
     fn words(&self, command: &str, more: &[&str]) -> Vec<String> {
         let program = keystead().display().to_string();
@@ -68,10 +90,14 @@ impl Place {
 
     /// Starts a recorder, and waits until it serves its metrics.
     async fn record(&self, sources: &[Server], more: &[&str]) -> Recorder {
-        let http = free_address();
         let endpoints = Vec::from_iter(sources.iter().map(|it| it.address().to_string()));
+        self.record_at(&endpoints.join(","), more).await
+    }
+
+    async fn record_at(&self, endpoints: &str, more: &[&str]) -> Recorder {
+        let http = free_address();
         let flags = [
-            format!("--endpoints={}", endpoints.join(",")),
+            format!("--endpoints={endpoints}"),
             format!("--http={http}"),
             "--write-interval=50ms".to_owned(),
         ];
@@ -116,14 +142,7 @@ impl Place {
 
     /// Restores the data directory of a stopped server.
     fn restore_to(&self, server: &Server, more: &[&str]) -> Output {
-        let flags = [
-            "--name",
-            "--data-dir",
-            "--initial-cluster",
-            "--initial-advertise-peer-urls",
-        ];
-        let flags = flags.map(|flag| [flag, server.flag(flag)]).concat();
-        self.run("restore", &[&flags, more].concat())
+        self.run("restore", &[&member_flags(server), more].concat())
     }
 
     /// Restores a new member, and starts it.
@@ -187,6 +206,17 @@ impl Recorder {
         self.process.signal(Signal::TERM);
         assert!(self.process.ended().await.success());
     }
+}
+
+/// The flags that restore the data directory of a server.
+fn member_flags(server: &Server) -> Vec<&str> {
+    let flags = [
+        "--name",
+        "--data-dir",
+        "--initial-cluster",
+        "--initial-advertise-peer-urls",
+    ];
+    flags.map(|flag| [flag, server.flag(flag)]).concat()
 }
 
 /// Writes a key, and returns its revision.

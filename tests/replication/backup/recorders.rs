@@ -83,9 +83,11 @@ async fn changes_wait_for_an_absent_storage_and_the_lag_shows_it() {
 async fn an_idle_cluster_makes_no_pieces_and_sigterm_stores_the_last_one() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
-    let head = place.files("/head").remove(0);
-    let before = fs::read(&head).ok();
-    let is_renewed = async || (fs::read(&head).ok() != before).then_some(());
+    let before = place.files("/heads/");
+    let is_renewed = async || {
+        let heads = place.files("/heads/");
+        (heads.len() == 1 && heads != before).then_some(())
+    };
     eventually("a later head", is_renewed).await;
     recorder.reports("lag_seconds", |it| it < 2.0).await;
     drop(recorder);

@@ -115,15 +115,7 @@ impl Seaweed {
     }
 
     fn place(&self, bucket: &str, secret: &str) -> Place {
-        let mut place = Place::new();
-        place.url = format!("s3://{bucket}/some/prefix");
-        place.environment.extend([
-            format!("AWS_ENDPOINT_URL=http://{}", self.s3),
-            format!("AWS_METADATA_ENDPOINT=http://{}", free_address()),
-            "AWS_ACCESS_KEY_ID=key".to_owned(),
-            format!("AWS_SECRET_ACCESS_KEY={secret}"),
-        ]);
-        place
+        Place::in_s3(bucket, &format!("http://{}", self.s3), secret)
     }
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use keystead_feed::FeedError;
+use keystead_feed::{FeedError, NoPrimary};
 
 /// Why a backup cannot be written, listed or restored.
 #[derive(Debug, thiserror::Error)]
@@ -12,20 +12,43 @@ use keystead_feed::FeedError;
 pub enum Error {
     /// The URL names no supported storage.
     #[error(
-        "{0} is no place for a backup: give a directory, file:///DIRECTORY or s3://BUCKET/PREFIX"
+        "{0} is no place for a backup: give a directory, file:///DIRECTORY, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or \
+         gs://BUCKET/PREFIX"
     )]
     Url(String),
-    /// The environment names an invalid endpoint for S3.
+    /// A variable for a bucket is invalid.
+    #[error("{variable} cannot be used: {reason}")]
+    Setting {
+        /// Its name.
+        variable: String,
+        /// What is wrong with its value.
+        reason: String,
+    },
+    /// The environment has no credentials for the bucket.
     #[error(
-        "the endpoint {0:?} in AWS_ENDPOINT_URL is not a URL that begins with http:// or https://"
+        "there are no credentials for {service}: set {variables}, or add --instance-credentials to use those of this \
+         virtual machine"
     )]
-    Endpoint(String),
-    /// The environment has no credentials for S3.
+    NoCredentials {
+        /// The kind of bucket.
+        service: &'static str,
+        /// The usual variables.
+        variables: &'static str,
+    },
+    /// The public keys cannot be used together.
+    #[error("the recipients cannot be used: {0}")]
+    Recipients(String),
+    /// A file with private keys cannot be read.
+    #[error("the identity file {0} cannot be used: {1}")]
+    Identity(PathBuf, io::Error),
+    /// No private key fits an object.
     #[error(
-        "there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add --instance-credentials \
-         to use the role of this EC2 instance"
+        "{0} is encrypted: give --identity a file with the private key of one of its recipients"
     )]
-    NoCredentials,
+    NoIdentity(String),
+    /// A recorder without recipients would add unencrypted data to an encrypted backup.
+    #[error("{0} is encrypted: give --encrypt-to, or use another directory or prefix")]
+    Encrypted(String),
     /// The backup's directory is missing or cannot be created.
     #[error("the directory {0} cannot be used: {1}")]
     Directory(PathBuf, io::Error),
@@ -45,6 +68,18 @@ pub enum Error {
         /// The cluster of the endpoints.
         cluster: u64,
     },
+    /// Another recorder is storing a history there that the cluster does not continue, or it has other recipients.
+    #[error(
+        "another recorder writes to {0}, for another cluster with the same id or with other recipients: stop it, or \
+         give each its own directory or prefix"
+    )]
+    OtherRecorder(String),
+    /// Objects of the chain that is being recorded have disappeared.
+    #[error("objects in {0} have disappeared, so a new snapshot is needed")]
+    Vanished(String),
+    /// The endpoints lead only to standbys, and to clusters that have handed over.
+    #[error("{0}; give --endpoints the members of the primary and of its standbys")]
+    NoPrimary(NoPrimary),
     /// The cluster refuses the client.
     #[error("the cluster cannot be read: {0}")]
     Cluster(#[from] keystead_client::Error),

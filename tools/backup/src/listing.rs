@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::error::{Error, Problem};
-use crate::layout::{Chain, ChainId, Run, clusters, folders};
+use crate::layout::{Chain, ChainId, Run, folders};
 use crate::storage::Storage;
 use crate::time::Time;
 
@@ -15,7 +15,7 @@ const LISTINGS: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listing {
-    /// The spans, ordered by their beginnings. Those of two recorders may overlap.
+    /// The spans, in the order in which their chains began. Those of two recorders may overlap.
     pub spans: Vec<Span>,
     /// What is missing. Damage shows only when the objects are read.
     pub problems: Vec<Problem>,
@@ -31,6 +31,10 @@ pub struct Span {
     pub cluster_id: u64,
     /// The chain that has the span.
     pub chain: ChainId,
+    /// The id of the source's timeline. etcd has none.
+    pub timeline: Option<u64>,
+    /// Whether a restore needs a private key.
+    pub is_encrypted: bool,
     /// The oldest state.
     pub first: Point,
     /// The newest state.
@@ -64,22 +68,21 @@ pub async fn list(storage: &Storage) -> Result<Listing, Error> {
     Ok(Listing::of(&chains(storage).await?))
 }
 
-/// The chains of all clusters whose first snapshot was stored. There is at least one.
+/// The chains whose first snapshot was stored, in the order in which they began. There is at least one.
 pub(crate) async fn chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
     let mut chains = Vec::new();
-    for cluster in clusters(storage).await? {
-        for folder in folders(storage, cluster).await? {
-            let (mut chain, mut before) = (Chain::list(storage, folder).await?, Vec::new());
-            for _ in 1..LISTINGS {
-                let problems = chain.problems();
-                if problems == before {
-                    break;
-                }
-                (chain, before) = (Chain::list(storage, folder).await?, problems);
+    for folder in folders(storage).await? {
+        let (mut chain, mut before) = (Chain::list(storage, folder).await?, Vec::new());
+        for _ in 1..LISTINGS {
+            let problems = chain.problems();
+            if problems == before {
+                break;
             }
-            chains.extend(Some(chain).filter(Chain::has_begun));
+            (chain, before) = (Chain::list(storage, folder).await?, problems);
         }
+        chains.extend(Some(chain).filter(Chain::has_begun));
     }
+    chains.sort_by_cached_key(Chain::rank);
     match chains.is_empty() {
         true => Err(Error::Empty(storage.to_string())),
         false => Ok(chains),
@@ -92,12 +95,12 @@ impl Listing {
         for chain in chains {
             spans.extend(chain.runs().iter().filter_map(|run| Span::of(chain, run)));
         }
-        spans.sort_by_key(|span| (span.first.time, span.chain));
         let mut end: Option<Point> = None;
         for span in &mut spans {
-            span.gap_after = end.filter(|end| end.time < span.first.time);
-            let later = end.filter(|end| end.time > span.last.time);
-            end = later.or(Some(span.last));
+            let (first, last) = (span.first, span.last);
+            span.gap_after = end.filter(|it| it.time < first.time || it.revision < first.revision);
+            let later = end.filter(|it| it.time > last.time && it.revision >= last.revision);
+            end = later.or(Some(last));
         }
         Listing {
             spans,
@@ -114,6 +117,8 @@ impl Span {
         Some(Span {
             cluster_id: chain.folder.cluster,
             chain: chain.folder.chain,
+            timeline: chain.label.timeline.as_ref().map(|it| it.id),
+            is_encrypted: chain.label.recipients != 0,
             first: Point {
                 revision: first.mark.revision,
                 time: first.received,

@@ -1,4 +1,5 @@
-//! Times as a backup stores them: milliseconds by the clock of the machine that records.
+//! The two times that a backup stores. [`Time`] is by the wall clock of the machine that records, and answers `--time`.
+//! [`RunTime`] is by monotonic clocks, and decides what is old.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,11 +22,6 @@ impl Time {
     /// The time since `earlier`, or zero.
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0).max(0).unsigned_abs())
-    }
-
-    pub(crate) fn before(self, duration: Duration) -> Time {
-        let millis = i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
-        Time(self.0.saturating_sub(millis))
     }
 
     pub(crate) fn in_name(self) -> impl fmt::Display {
@@ -51,5 +47,22 @@ impl<Zone: TimeZone> From<DateTime<Zone>> for Time {
 impl fmt::Display for Time {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(&self.date().to_rfc3339_opts(SecondsFormat::Millis, true))
+    }
+}
+
+/// For how many milliseconds recorders have run on a backup. Each continues from the highest count that is stored, so no
+/// change of a wall clock makes anything old. Objects of format 1 have the count 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RunTime(pub(crate) u64);
+
+impl RunTime {
+    pub(crate) fn after(self, duration: Duration) -> RunTime {
+        let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        RunTime(self.0.saturating_add(millis))
+    }
+
+    /// The time since `earlier`, or zero.
+    pub(crate) fn since(self, earlier: RunTime) -> Duration {
+        Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 }

@@ -2,16 +2,20 @@
 
 use std::collections::HashMap;
 
+use super::head::{Head, Label, read_heads, read_label};
 use super::names::{ChainId, Folder, Mark, Piece, Role, Snapshot};
-use super::objects::{Head, read_head};
 use crate::error::{Error, Problem};
 use crate::storage::Storage;
-use crate::time::Time;
+use crate::time::{RunTime, Time};
 
 /// What the storage has of a chain.
 pub(crate) struct Chain {
     pub folder: Folder,
+    /// The last one.
     pub head: Result<Head, Problem>,
+    /// When its heads were written, in order.
+    pub heads: Vec<RunTime>,
+    pub label: Label,
     /// In the order of their ends.
     pub pieces: Vec<Piece>,
     /// In the order of their marks.
@@ -31,6 +35,13 @@ impl StoredSnapshot {
         self.objects.contains(&role)
     }
 
+    pub(crate) fn stored_at(&self) -> Option<RunTime> {
+        self.objects.iter().find_map(|role| match role {
+            Role::Stored(at) => Some(*at),
+            _ => None,
+        })
+    }
+
     pub(crate) fn missing_parts(&self) -> impl Iterator<Item = Role> {
         let parts = (1..=self.name.parts).map(Role::Part);
         parts.filter(|part| !self.has(*part))
@@ -42,7 +53,7 @@ impl StoredSnapshot {
 
     /// Whether its upload is running, or was interrupted.
     pub(crate) fn is_unfinished(&self) -> bool {
-        !self.has(Role::Stored) && !self.has(Role::Oldest) && !self.is_complete()
+        self.stored_at().is_none() && !self.has(Role::Oldest) && !self.is_complete()
     }
 }
 
@@ -53,37 +64,123 @@ impl Chain {
     /// # Errors
     /// [`Error::Storage`], and [`Problem::Newer`] for the head: the chain may then have objects that this release overlooks.
     pub(crate) async fn list(storage: &Storage, folder: Folder) -> Result<Chain, Error> {
-        let head = match read_head(storage, folder).await {
-            Err(newer @ Error::Problem(Problem::Newer { .. })) => return Err(newer),
-            Err(error) => Err(error.into_problem()?),
-            Ok(head) => Ok(head),
+        let mut chain = Chain::of_heads(storage, folder).await?;
+        chain.add_pieces(storage, None).await?;
+        chain.add_snapshots(storage).await?;
+        chain.recover_label(storage).await?;
+        Ok(chain)
+    }
+
+    /// Like [`Chain::list`], without the pieces.
+    pub(crate) async fn outline(storage: &Storage, folder: Folder) -> Result<Chain, Error> {
+        let mut chain = Chain::of_heads(storage, folder).await?;
+        chain.add_snapshots(storage).await?;
+        chain.recover_label(storage).await?;
+        Ok(chain)
+    }
+
+    /// Lists only what a restore of the state at `head` needs: the snapshots, and the pieces after the last one.
+    pub(crate) async fn leading_to(
+        storage: &Storage,
+        folder: Folder,
+        head: Head,
+    ) -> Result<Chain, Error> {
+        let mut chain = Chain::new(folder, Ok(head));
+        chain.add_snapshots(storage).await?;
+        if let Some(last) = chain.snapshots.iter().rfind(|it| it.is_complete()) {
+            chain.add_pieces(storage, Some(last.name.mark)).await?;
+        }
+        // A directory's listing may overlook a piece that is added meanwhile, and show a later one.
+        chain
+            .pieces
+            .retain(|it| it.after.order() < head.mark.order());
+        Ok(chain)
+    }
+
+    fn new(folder: Folder, head: Result<Head, Problem>) -> Chain {
+        Chain {
+            folder,
+            head,
+            heads: Vec::new(),
+            label: Label::default(),
+            pieces: Vec::new(),
+            snapshots: Vec::new(),
+            size_bytes: 0,
+        }
+    }
+
+    async fn of_heads(storage: &Storage, folder: Folder) -> Result<Chain, Error> {
+        let (heads, last) = read_heads(storage, folder).await?;
+        let (head, label) = match last {
+            Ok((head, label)) => (Ok(head), label),
+            Err(problem) => (Err(problem), Label::default()),
         };
-        let (mut pieces, mut size_bytes) = (Vec::new(), 0);
+        Ok(Chain {
+            heads,
+            label,
+            ..Chain::new(folder, head)
+        })
+    }
+
+    async fn add_pieces(&mut self, storage: &Storage, after: Option<Mark>) -> Result<(), Error> {
+        let (changes, after) = (self.folder.changes(), after.map(|it| it.to_string()));
         let add = |name: &str, bytes| {
-            pieces.extend(Piece::parse(name));
-            size_bytes += bytes;
+            self.pieces.extend(Piece::parse(name));
+            self.size_bytes += bytes;
         };
-        storage.list(&folder.changes(), None, add).await?;
-        let mut objects = HashMap::<Snapshot, Vec<Role>>::new();
+        storage.list(&changes, after.as_deref(), add).await?;
+        self.pieces
+            .sort_by_key(|it| (it.end.order(), it.end.time, it.after.order()));
+        Ok(())
+    }
+
+    async fn add_snapshots(&mut self, storage: &Storage) -> Result<(), Error> {
+        let (snapshots, mut objects) = (self.folder.snapshots(), HashMap::<_, Vec<_>>::new());
         let add = |name: &str, bytes| {
             if let Some((snapshot, role)) = Snapshot::parse(name) {
                 objects.entry(snapshot).or_default().push(role);
-                size_bytes += bytes;
+                self.size_bytes += bytes;
             }
         };
-        storage.list(&folder.snapshots(), None, add).await?;
-        let snapshots = objects.into_iter();
-        let mut snapshots =
-            Vec::from_iter(snapshots.map(|(name, objects)| StoredSnapshot { name, objects }));
-        snapshots.sort_by_key(|it| (it.name.mark.order(), it.name.received));
-        pieces.sort_by_key(|it| (it.end.order(), it.end.time, it.after.order()));
-        Ok(Chain {
-            folder,
-            head,
-            pieces,
-            snapshots,
-            size_bytes,
-        })
+        storage.list(&snapshots, None, add).await?;
+        let stored = |(name, objects)| StoredSnapshot { name, objects };
+        self.snapshots = objects.into_iter().map(stored).collect();
+        self.snapshots
+            .sort_by_key(|it| (it.name.mark.order(), it.name.received));
+        Ok(())
+    }
+
+    /// Each snapshot has a copy of the label, so that the loss of a head does not change the order of the chains.
+    async fn recover_label(&mut self, storage: &Storage) -> Result<(), Error> {
+        let markers = self.snapshots.iter().rev().filter_map(|it| {
+            let role = Role::Stored(it.stored_at()?);
+            Some(self.folder.snapshot(&it.name, role))
+        });
+        for name in Vec::from_iter(markers.take_while(|_| self.head.is_err())) {
+            match read_label(storage, &name).await {
+                Ok(label) => {
+                    self.label = label;
+                    break;
+                }
+                Err(error) => drop(error.into_problem()?),
+            }
+        }
+        Ok(())
+    }
+
+    /// The order in which the chains began. The first layout has only times to tell it.
+    pub(crate) fn rank(&self) -> (u64, Time, ChainId) {
+        match self.label.generation {
+            0 => (0, self.last_time(), self.folder.chain),
+            generation => (generation, Time::default(), self.folder.chain),
+        }
+    }
+
+    /// When a recorder last worked on the chain.
+    pub(crate) fn last_run_time(&self) -> RunTime {
+        let snapshots = self.snapshots.iter().filter_map(StoredSnapshot::stored_at);
+        let all = snapshots.chain(self.heads.last().copied());
+        all.max().unwrap_or_default()
     }
 
     /// The mark from which the retention keeps the chain, if it has removed anything.
@@ -112,13 +209,19 @@ impl Chain {
         }
     }
 
+    pub(crate) fn has_snapshot(&self) -> bool {
+        self.kept_snapshots()
+            .iter()
+            .any(StoredSnapshot::is_complete)
+    }
+
     /// Whether the chain's first snapshot was ever stored.
     pub(crate) fn has_begun(&self) -> bool {
         !matches!(self.head, Err(Problem::Missing(_)))
             || self.snapshots.iter().any(|it| !it.is_unfinished())
     }
 
-    /// When a recorder last added to the chain.
+    /// When a recorder last added to the chain, by its wall clock.
     pub(crate) fn last_time(&self) -> Time {
         let head = self.head.iter().map(|it| it.current);
         let pieces = self.pieces.iter().map(|it| it.end.time);
@@ -130,19 +233,16 @@ impl Chain {
     }
 }
 
-/// The clusters that have a folder in the storage.
-pub(crate) async fn clusters(storage: &Storage) -> Result<Vec<u64>, Error> {
-    let names = storage.folders("").await?;
-    let parse = |name: &String| {
-        let id = u64::from_str_radix(name, 16).ok();
-        id.filter(|id| format!("{id:016x}") == *name)
-    };
-    Ok(names.iter().filter_map(parse).collect())
-}
-
-/// The folders of a cluster's chains.
-pub(crate) async fn folders(storage: &Storage, cluster: u64) -> Result<Vec<Folder>, Error> {
-    let names = storage.folders(&format!("{cluster:016x}")).await?;
-    let chains = names.iter().filter_map(|it| it.parse::<ChainId>().ok());
-    Ok(chains.map(|chain| Folder { cluster, chain }).collect())
+/// The folders of all chains, of whichever cluster id.
+pub(crate) async fn folders(storage: &Storage) -> Result<Vec<Folder>, Error> {
+    let mut folders = Vec::new();
+    for name in storage.folders("").await? {
+        let id = u64::from_str_radix(&name, 16).ok();
+        if let Some(cluster) = id.filter(|id| format!("{id:016x}") == name) {
+            let names = storage.folders(&name).await?;
+            let chains = names.iter().filter_map(|it| it.parse::<ChainId>().ok());
+            folders.extend(chains.map(|chain| Folder { cluster, chain }));
+        }
+    }
+    Ok(folders)
 }

@@ -1,20 +1,24 @@
-//! What a backup stores: the names of its objects, their bytes, and what a listing of them tells.
+//! What a backup stores: the names of its objects, their bytes, and what a listing of them tells. No object is replaced.
 //!
 //! ```text
-//! CLUSTER/CHAIN/head                          how far the chain reaches; the only object that is ever replaced
-//!               changes/END_after_MARK        a piece: the changes between two marks
-//!               snapshots/SNAPSHOT.1 .. .N    the parts of a snapshot file
-//!               snapshots/SNAPSHOT.stored     all parts were written
-//!               snapshots/SNAPSHOT.oldest     the retention removes everything before this snapshot
+//! CLUSTER/CHAIN/heads/RUN_TIME                      how far the chain reaches, and its label
+//!               changes/END_after_MARK              a piece: the changes between two marks
+//!               snapshots/SNAPSHOT.1 .. .N          the parts of a snapshot file
+//!               snapshots/SNAPSHOT.storedRUN_TIME   all parts were written
+//!               snapshots/SNAPSHOT.oldest           the retention removes everything before this snapshot
 //! ```
 
 mod chain;
+mod frame;
+mod head;
 mod names;
-mod objects;
+mod packed;
 mod runs;
 
-pub(crate) use chain::{Chain, StoredSnapshot, clusters, folders};
+pub(crate) use chain::{Chain, StoredSnapshot, folders};
+pub(crate) use frame::check;
+pub(crate) use head::{Head, Label, read_heads, write_head, write_marker};
 pub use names::ChainId;
 pub(crate) use names::{Folder, Mark, Piece, Role, Snapshot};
-pub(crate) use objects::{Entry, Head, read, read_head, read_piece, write, write_head};
+pub(crate) use packed::{Entry, PieceEnd, read, read_end, read_piece, write};
 pub(crate) use runs::Run;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::time::Time;
+use crate::time::{RunTime, Time};
 
 /// Identifies an unbroken sequence of changes in a backup. It is random, and prints as eight hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,8 +33,16 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    pub(crate) fn head(self) -> String {
-        format!("{self}/head")
+    pub(crate) fn heads(self) -> String {
+        format!("{self}/heads")
+    }
+
+    /// The first layout has one head, which was replaced.
+    pub(crate) fn head(self, written: RunTime) -> String {
+        match written {
+            RunTime(0) => format!("{self}/head"),
+            RunTime(millis) => format!("{self}/heads/{millis:015}"),
+        }
     }
 
     pub(crate) fn changes(self) -> String {
@@ -53,7 +61,8 @@ impl Folder {
         let name = format!("{self}/snapshots/{snapshot}");
         match role {
             Role::Part(number) => format!("{name}.{number}"),
-            Role::Stored => format!("{name}.stored"),
+            Role::Stored(RunTime(0)) => format!("{name}.stored"),
+            Role::Stored(RunTime(millis)) => format!("{name}.stored{millis}"),
             Role::Oldest => format!("{name}.oldest"),
         }
     }
@@ -81,7 +90,8 @@ pub(crate) struct Mark {
 pub(crate) type Order = (u64, Time);
 
 impl Mark {
-    /// Leases and compactions change no revision, so the time orders the marks at the same one.
+    /// Leases and compactions change no revision, so the time orders the marks at the same one. Within a chain
+    /// it is a counter that never goes back, whatever the clock does.
     pub(crate) fn order(&self) -> Order {
         match self.by_revision {
             true => (self.position, self.time),
@@ -138,9 +148,9 @@ impl fmt::Display for Piece {
 /// A snapshot file, which is stored in parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Snapshot {
-    /// Its place. The time is that of the request, so the file may have slightly later changes.
+    /// Its place. The time is from before the request, so the file may have slightly later changes.
     pub mark: Mark,
-    /// When the file had arrived.
+    /// A time at which the file had arrived.
     pub received: Time,
     pub parts: u32,
 }
@@ -150,8 +160,8 @@ pub(crate) struct Snapshot {
 pub(crate) enum Role {
     /// A part of the file, counted from 1.
     Part(u32),
-    /// Tells a missing part from an interrupted upload.
-    Stored,
+    /// Tells a missing part from an interrupted upload, and when the upload ended.
+    Stored(RunTime),
     /// Tells what the retention has removed from what is missing.
     Oldest,
 }
@@ -166,10 +176,11 @@ impl Snapshot {
             received: Time::from_name(received)?,
             parts: parts.parse().ok()?,
         };
-        let role = match role {
-            "stored" => Role::Stored,
-            "oldest" => Role::Oldest,
-            number => Role::Part(number.parse().ok()?),
+        let role = match role.strip_prefix("stored") {
+            Some("") => Role::Stored(RunTime(0)),
+            Some(millis) => Role::Stored(RunTime(millis.parse().ok()?)),
+            None if role == "oldest" => Role::Oldest,
+            None => Role::Part(role.parse().ok()?),
         };
         Some((snapshot, role))
     }

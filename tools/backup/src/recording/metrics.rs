@@ -1,9 +1,11 @@
 //! The metrics of a running backup.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::cell::Cell;
+use std::time::Duration;
 
 use prometheus::core::Collector;
 use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
+use tokio::time::Instant;
 
 use super::queue::State;
 use crate::error::Error;
@@ -15,13 +17,13 @@ const VALID: &str = "the metric's names are valid and distinct";
 pub(super) struct Metrics {
     pub written_bytes: IntCounter,
     pub chains: IntCounter,
+    pub queued_bytes: IntGauge,
     errors: IntCounterVec,
     revision: IntGauge,
-    queued_bytes: IntGauge,
     snapshot: Gauge,
     lag: Gauge,
-    /// The last time at which the stored state was the source's. The start of the program, until that is known.
-    current_ms: AtomicI64,
+    /// The lag at one moment. `None` while no state is known that can be restored.
+    known_lag: Cell<Option<(Duration, Instant)>>,
     registry: Registry,
 }
 
@@ -47,9 +49,9 @@ impl Metrics {
             ),
             lag: seconds(
                 "lag_seconds",
-                "The time since the storage last had all changes of the cluster.",
+                "The time since a restore last gave all changes of the primary.",
             ),
-            current_ms: AtomicI64::new(Time::now().0),
+            known_lag: Cell::default(),
             registry: Registry::new(),
         };
         for side in ["cluster", "storage"] {
@@ -72,24 +74,39 @@ impl Metrics {
 
     pub(super) fn observe(&self, queue: &State) {
         self.queued_bytes.set(queue.bytes as i64);
-        if queue.has_snapshot {
-            self.set_stored(&queue.stored);
+        let Some(coverage) = queue.coverage else {
+            return;
+        };
+        let Some((taken, _)) = coverage.snapshot else {
+            return self.set_unrestorable();
+        };
+        self.snapshot
+            .set(taken.since(Time::default()).as_secs_f64());
+        self.revision.set(queue.stored.head.mark.revision);
+        if let Some(confirmed) = queue.stored.confirmed {
+            self.known_lag.set(Some((Duration::ZERO, confirmed)));
         }
     }
 
-    pub(super) fn set_stored(&self, head: &Head) {
+    /// Begins with what an earlier recorder has stored, so that a restart does not hide a lag.
+    pub(super) fn set_found(&self, head: &Head) {
         self.revision.set(head.mark.revision);
-        self.current_ms.store(head.current.0, Ordering::Relaxed);
+        let lag = Time::now().since(head.current);
+        self.known_lag.set(Some((lag, Instant::now())));
     }
 
-    pub(super) fn set_snapshot(&self, taken: Time) {
-        self.snapshot
-            .set(taken.since(Time::default()).as_secs_f64());
+    pub(super) fn set_unrestorable(&self) {
+        self.revision.set(0);
+        self.known_lag.set(None);
+    }
+
+    pub(super) fn is_blank(&self) -> bool {
+        self.known_lag.get().is_none()
     }
 
     pub(super) fn failed(&self, error: &Error) {
         let side = match error {
-            Error::Cluster(_) | Error::Feed(_) => "cluster",
+            Error::Cluster(_) | Error::Feed(_) | Error::NoPrimary(_) => "cluster",
             _ => "storage",
         };
         self.errors.with_label_values(&[side]).inc();
@@ -97,8 +114,9 @@ impl Metrics {
 
     /// All metrics in Prometheus's text format.
     pub(super) fn text(&self) -> String {
-        let current = Time(self.current_ms.load(Ordering::Relaxed));
-        self.lag.set(Time::now().since(current).as_secs_f64());
+        let lag = self.known_lag.get().map(|(lag, at)| lag + at.elapsed());
+        self.lag
+            .set(lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64()));
         let text = TextEncoder::new().encode_to_string(&self.registry.gather());
         text.expect("gathered metrics have names and values")
     }

@@ -1,14 +1,16 @@
 //! Keeps a backup up to date: `keystead backup run`.
 //!
 //! ```text
-//! start ─► recorder ─► queue ─► uploader      one chain; when the feed breaks it, the next one begins
-//!          snapshots                          its first snapshot, and one at each interval
-//! retention, metrics                          beside them
+//! start ─► recorder ─► queue ─► uploader      one primary and one chain; when either changes, it starts again
+//!          snapshots                          the chain's first snapshot, and one at each interval
+//!          inspection, retention              what a restore would find, and what it no longer needs
+//! metrics                                     beside them
 //! ```
-//! All of them are futures of the caller's task. Once a chain has begun, only a wrong cluster ends the backup:
+//! All of them are futures of the caller's task. Once a chain has begun, only an object of a newer release ends the backup:
 //! every other failure is logged and tried again.
 
 mod http;
+mod inspection;
 mod metrics;
 mod queue;
 mod recorder;
@@ -23,27 +25,36 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use keystead_client::Client;
-use keystead_feed::Source;
+use keystead_feed::{Primary, Survey};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::error::Error;
+use crate::keys::Recipients;
+use crate::layout::Head;
 use crate::storage::Storage;
+use crate::time::Time;
 use metrics::Metrics;
-use queue::Queue;
-use start::Start;
+use queue::{Queue, State};
+use start::{Origin, Start};
 
 /// The pause before failed work is tried again. The storage and the feed also retry by themselves.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a stopped backup tries to store its last changes. Kubernetes kills a pod after 30 seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long it reads them.
+const LAST_READ: Duration = Duration::from_secs(10);
+/// The same for a backup that goes on. A cluster that was succeeded may be gone.
+const LAST_READ_BEFORE_MOVE: Duration = Duration::from_secs(2);
+/// The times of a chain never go back. If the clock is further behind them, a new chain begins with the right ones.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
 
 /// How a backup is kept.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct Options {
-    /// How far back every state can be restored.
+    /// How far back every state can be restored. Only the time counts in which a recorder runs.
     pub retention: Duration,
     /// The time between snapshots. A restore replays at most the changes of this time.
     pub snapshot_interval: Duration,
@@ -51,6 +62,8 @@ pub struct Options {
     pub write_interval: Duration,
     /// Where `/metrics` is served.
     pub http: Option<SocketAddr>,
+    /// The keys to which the data are encrypted.
+    pub recipients: Recipients,
 }
 
 impl Default for Options {
@@ -60,24 +73,26 @@ impl Default for Options {
             snapshot_interval: Duration::from_secs(6 * 3600),
             write_interval: Duration::from_secs(1),
             http: None,
+            recipients: Recipients::default(),
         }
     }
 }
 
 /// What the parts of a running backup share.
 struct Backup {
-    source: Source,
+    client: Client,
     storage: Storage,
     options: Options,
     metrics: Metrics,
     is_stopping: watch::Sender<bool>,
 }
 
-/// Backs up the client's cluster until `stop` completes, and then stores the last changes.
+/// Backs up the primary among the client's endpoints until `stop` completes, and then stores the last changes.
 ///
 /// # Errors
-/// [`Error::OtherCluster`] and [`Error::Listen`]; at the start, a refusal by the cluster or the storage; after `stop`,
-/// [`Error::Unfinished`]. Whatever was stored before can be restored.
+/// [`Error::Listen`]; at the start, a refusal by the cluster or the storage, [`Error::OtherCluster`],
+/// [`Error::OtherRecorder`] and [`Error::Encrypted`]; after `stop`, [`Error::Unfinished`]. Whatever was stored before can
+/// be restored.
 pub async fn run(
     client: Client,
     storage: Storage,
@@ -92,7 +107,7 @@ pub async fn run(
         None => None,
     };
     let backup = Backup {
-        source: Source::new(client),
+        client,
         storage,
         options,
         metrics: Metrics::new(),
@@ -118,36 +133,68 @@ pub async fn run(
 
 impl Backup {
     async fn record_chains(&self) -> Result<(), Error> {
-        let mut broken = None;
+        let mut is_first = true;
         loop {
+            let next = Instant::now() + RETRY_PAUSE;
             let start = tokio::select! {
-                start = start::find(self, broken) => start?,
+                start = start::find(self, is_first) => start?,
                 () = self.stopped() => return Ok(()),
             };
-            let folder = start.folder;
-            tokio::select! {
-                () = self.record_chain(start) => {}
-                never = retention::apply(self, folder.cluster) => match never {},
-            }
+            self.record_chain(start).await;
+            self.metrics.queued_bytes.set(0);
             if *self.is_stopping.borrow() {
                 return Ok(());
             }
-            broken = Some(folder);
+            is_first = false;
+            sleep_until(next).await;
         }
     }
 
-    /// Returns when the feed has ended and all that it gave is stored.
+    /// Returns when the feed has ended and all that it gave is stored, or when the chain is given up.
     async fn record_chain(&self, start: Start) {
-        let queue = Queue::new(start.folder, start.head, start.file.is_none());
+        let (place, source) = (start.place, &start.primary.source);
+        let queue = Queue::new(place.folder, place.label, place.head, start.run_time);
+        let first = match place.origin {
+            Origin::New(file) => Some(file),
+            Origin::Continued(batch, last_head) => {
+                last_head.into_iter().for_each(|it| queue.set_last_head(it));
+                queue.set_has_snapshot();
+                queue.push(batch);
+                None
+            }
+        };
         let recording = async {
-            recorder::record(self, &queue, start.feed, start.batch).await;
+            let until = self.interruption(&queue, &start.survey, &start.primary);
+            recorder::record(self, &queue, source, place.feed, until).await;
             queue.close();
         };
         let storing = async { tokio::join!(recording, uploader::upload(self, &queue)) };
         tokio::select! {
             _ = storing => {}
-            never = snapshots::keep(self, &queue, start.file) => match never {},
+            () = inspection::watch(self, &queue) => {}
+            never = snapshots::keep(self, &queue, source, first) => match never {},
+            never = retention::apply(self, &queue) => match never {},
         }
+    }
+
+    /// Waits for a reason to leave a feed that could go on, and returns how long its last changes may take.
+    async fn interruption(&self, queue: &Queue, survey: &Survey, primary: &Primary) -> Duration {
+        let is_ahead = |state: &State| is_ahead_of_clock(&state.received().head);
+        let moved = async {
+            tokio::select! {
+                () = survey.moved(primary, queue.label.timeline.as_ref()) => {}
+                () = queue.wait_until(|state| state.is_outdated) => {}
+            }
+        };
+        tokio::select! {
+            () = self.stopped() => return LAST_READ,
+            () = queue.wait_until(is_ahead) => tracing::warn!("the clock has gone back, so a new chain begins"),
+            () = moved => {
+                tracing::info!("the roles of the endpoints have changed");
+                queue.set_outdated();
+            }
+        }
+        LAST_READ_BEFORE_MOVE
     }
 
     async fn stopped(&self) {
@@ -178,4 +225,8 @@ impl Backup {
             }
         }
     }
+}
+
+fn is_ahead_of_clock(head: &Head) -> bool {
+    head.time().since(Time::now()) > CLOCK_TOLERANCE
 }

@@ -1,14 +1,16 @@
 //! The changes of a chain that were read and are not stored yet. The recorder adds them, and the uploader removes them.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_feed::{FeedError, Why};
 use keystead_proto::replication::Batch;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
-use crate::layout::{Entry, Folder, Head, Piece};
-use crate::time::Time;
+use crate::layout::{Entry, Folder, Head, Label, Piece};
+use crate::time::{RunTime, Time};
 
 /// The recorder stops reading at this size, and the source's log or history must keep the rest. It bridges an absent
 /// storage for about five minutes at 1,000 small writes a second.
@@ -18,19 +20,46 @@ const PIECE_BYTES: usize = 8 << 20;
 
 pub(super) struct Queue {
     pub folder: Folder,
+    pub label: Label,
+    /// Asks for an inspection.
+    pub new_snapshot: Notify,
+    began: (RunTime, Instant),
     state: watch::Sender<State>,
 }
 
 pub(super) struct State {
     /// Each encoded entry, with the end of the chain after it.
-    entries: VecDeque<(Bytes, Head)>,
+    entries: VecDeque<(Bytes, End)>,
     pub bytes: usize,
     /// The end of what is stored.
-    pub stored: Head,
+    pub stored: End,
+    /// When the head was written that the next one replaces.
+    pub last_head: Option<RunTime>,
     /// Whether the chain's first snapshot is stored. Before that, the chain restores nothing.
     pub has_snapshot: bool,
+    /// What the last inspection has found. `None` before the first one, and after one that failed.
+    pub coverage: Option<Coverage>,
+    /// Whether another cluster may have newer writes than the source.
+    pub is_outdated: bool,
     /// Whether the recorder has ended.
     pub is_closed: bool,
+}
+
+/// An end of the chain.
+#[derive(Clone, Copy)]
+pub(super) struct End {
+    pub head: Head,
+    /// When this recorder last saw that the primary had no later changes.
+    pub confirmed: Option<Instant>,
+}
+
+/// The last part of a chain in which no piece is missing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Coverage {
+    /// A position from which it reaches to the end.
+    pub from: u64,
+    /// When its last snapshot was received and stored. Without one, the newest state cannot be restored.
+    pub snapshot: Option<(Time, Option<RunTime>)>,
 }
 
 impl State {
@@ -47,36 +76,60 @@ impl State {
     }
 
     /// The end of what was read.
-    pub(super) fn received(&self) -> Head {
-        self.entries.back().map_or(self.stored, |(_, head)| *head)
+    pub(super) fn received(&self) -> End {
+        self.entries.back().map_or(self.stored, |(_, end)| *end)
     }
 
-    /// The oldest entries, as many as make a piece. `None` if there are none.
-    pub(super) fn next_piece(&self) -> Option<(Piece, Vec<Bytes>)> {
-        let (mut content, mut bytes, mut end) = (Vec::new(), 0, None);
-        for (entry, head) in &self.entries {
+    /// The oldest entries, as many as make a piece, and the end after them. `None` if there are none.
+    pub(super) fn next_piece(&self) -> Option<(Piece, Head, Vec<Bytes>)> {
+        let (mut content, mut bytes, mut last) = (Vec::new(), 0, None);
+        for (entry, end) in &self.entries {
             if bytes >= PIECE_BYTES {
                 break;
             }
             bytes += entry.len();
             content.push(entry.clone());
-            end = Some(head.mark);
+            last = Some(end.head);
         }
-        let after = self.stored.mark;
-        end.map(|end| (Piece { after, end }, content))
+        let after = self.stored.head.mark;
+        last.map(|head| {
+            (
+                Piece {
+                    after,
+                    end: head.mark,
+                },
+                head,
+                content,
+            )
+        })
     }
 }
 
 impl Queue {
-    pub(super) fn new(folder: Folder, stored: Head, has_snapshot: bool) -> Queue {
+    /// `run_time` is the highest that is stored.
+    pub(super) fn new(folder: Folder, label: Label, head: Head, run_time: RunTime) -> Queue {
+        let confirmed = None;
         let state = watch::Sender::new(State {
             entries: VecDeque::new(),
             bytes: 0,
-            stored,
-            has_snapshot,
+            stored: End { head, confirmed },
+            last_head: None,
+            has_snapshot: false,
+            coverage: None,
+            is_outdated: false,
             is_closed: false,
         });
-        Queue { folder, state }
+        Queue {
+            folder,
+            label,
+            new_snapshot: Notify::new(),
+            began: (run_time.after(Duration::from_millis(1)), Instant::now()),
+            state,
+        }
+    }
+
+    pub(super) fn run_time(&self) -> RunTime {
+        self.began.0.after(self.began.1.elapsed())
     }
 
     pub(super) fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
@@ -91,37 +144,59 @@ impl Queue {
     pub(super) fn push(&self, batch: Batch) {
         self.state.send_modify(|state| {
             let before = state.received();
-            let head = advanced(before, &batch, Time::now());
+            state.is_outdated |= keystead_feed::is_outdated(&batch);
+            let head = advanced(before.head, &batch, Time::now());
+            let is_current = head.cursor.position >= batch.source_position && !state.is_outdated;
+            let confirmed = is_current.then(Instant::now).or(before.confirmed);
+            let end = End { head, confirmed };
             if batch.changes.is_empty() {
                 match state.entries.back_mut() {
-                    Some((_, last)) => *last = head,
-                    None => state.stored = head,
+                    Some((_, last)) => *last = end,
+                    None => state.stored = end,
                 }
                 return;
             }
+            // The chain's label has the timeline.
+            let batch = Batch {
+                timeline: None,
+                ..batch
+            };
             let entry = Entry {
                 batch,
-                not_before_ms: before.current.0,
+                not_before_ms: before.head.current.0,
                 received_ms: head.mark.time.0,
             };
             let entry = entry.into_bytes();
             state.bytes += entry.len();
-            state.entries.push_back((entry, head));
+            state.entries.push_back((entry, end));
         });
     }
 
     /// Removes the oldest entries, which are now stored.
     pub(super) fn remove(&self, count: usize) {
         self.state.send_modify(|state| {
-            for (entry, head) in state.entries.drain(..count) {
+            for (entry, end) in state.entries.drain(..count) {
                 state.bytes -= entry.len();
-                state.stored = head;
+                state.stored = end;
             }
         });
     }
 
     pub(super) fn set_has_snapshot(&self) {
         self.state.send_modify(|state| state.has_snapshot = true);
+    }
+
+    pub(super) fn set_last_head(&self, written: RunTime) {
+        self.state
+            .send_modify(|state| state.last_head = Some(written));
+    }
+
+    pub(super) fn set_coverage(&self, coverage: Option<Coverage>) {
+        self.state.send_modify(|state| state.coverage = coverage);
+    }
+
+    pub(super) fn set_outdated(&self) {
+        self.state.send_modify(|state| state.is_outdated = true);
     }
 
     pub(super) fn close(&self) {
@@ -131,7 +206,7 @@ impl Queue {
 
 /// The end of a chain after a batch that arrived at `now`. Times never go back, even if the clock does.
 pub(super) fn advanced(mut head: Head, batch: &Batch, now: Time) -> Head {
-    let now = now.max(head.mark.time).max(head.current);
+    let now = now.max(head.time());
     head.cursor = keystead_feed::end(batch);
     let position = head.cursor.position;
     if !batch.changes.is_empty() {

@@ -1,9 +1,9 @@
-//! Reads the feed into the queue, until the backup is stopped or the source cannot continue the chain.
+//! Reads the feed into the queue, until the caller ends it or the source cannot continue the chain.
 
 use std::mem;
 use std::time::Duration;
 
-use keystead_feed::{Feed, FeedError};
+use keystead_feed::{Feed, FeedError, Source, Why};
 use keystead_proto::replication::Batch;
 use tokio::time::{Instant, timeout};
 
@@ -12,27 +12,28 @@ use super::queue::{Queue, State, checked};
 
 /// After a longer wait for room, the batches in the connection are too old to tell whether the chain is current.
 const STALE_AFTER: Duration = Duration::from_secs(2);
-/// How long a stopped backup reads the source's last changes.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Enough to pass two members that are down, without delaying the stop for long if all are.
 const CATCH_UP_RETRIES: usize = 2;
 
-/// `first` is a batch that was read from `feed` already.
-pub(super) async fn record(backup: &Backup, queue: &Queue, feed: Feed, first: Option<Batch>) {
-    first.into_iter().for_each(|batch| queue.push(batch));
+/// When `until` completes, the source's last changes are read for at most the time that it returns.
+pub(super) async fn record(
+    backup: &Backup,
+    queue: &Queue,
+    source: &Source,
+    feed: Feed,
+    until: impl Future<Output = Duration>,
+) {
     let mut recorder = Recorder {
         backup,
         queue,
+        source,
         feed,
     };
-    tokio::select! {
+    let limit = tokio::select! {
         () = recorder.follow() => return,
-        () = backup.stopped() => {}
-    }
-    if timeout(CATCH_UP_TIMEOUT, recorder.catch_up())
-        .await
-        .is_err()
-    {
+        limit = until => limit,
+    };
+    if timeout(limit, recorder.catch_up()).await.is_err() {
         tracing::warn!("the cluster did not give its last changes in time");
     }
 }
@@ -40,6 +41,7 @@ pub(super) async fn record(backup: &Backup, queue: &Queue, feed: Feed, first: Op
 struct Recorder<'a> {
     backup: &'a Backup,
     queue: &'a Queue,
+    source: &'a Source,
     feed: Feed,
 }
 
@@ -55,7 +57,7 @@ impl Recorder<'_> {
             match read {
                 Ok(batch) => self.queue.push(batch),
                 Err(why @ FeedError::NeedsSnapshot(_)) => {
-                    return tracing::warn!(chain = %self.queue.folder.chain, %why, "the chain ends");
+                    return tracing::warn!(chain = %self.queue.folder.chain, %why, "the feed ends");
                 }
                 // The feed pauses by itself.
                 Err(error) => self.backup.report("read changes", &error.into()),
@@ -87,8 +89,8 @@ impl Recorder<'_> {
 
     /// Replaces the feed, and returns the new one's first batch. The old one keeps the source's log until then.
     async fn reopen(&mut self) -> Result<Batch, FeedError> {
-        let cursor = self.queue.read(State::received).cursor;
-        let mut feed = self.backup.source.follow(cursor).await;
+        let cursor = self.queue.read(State::received).head.cursor;
+        let mut feed = self.source.follow(cursor).await;
         feed.refresh();
         let _old = mem::replace(&mut self.feed, feed);
         self.next().await
@@ -96,6 +98,9 @@ impl Recorder<'_> {
 
     async fn next(&mut self) -> Result<Batch, FeedError> {
         let batch = self.feed.next().await?;
-        checked(&self.queue.read(State::received), batch)
+        if batch.timeline != self.queue.label.timeline {
+            return Err(Why::Log("the source has a new timeline".to_owned()).into());
+        }
+        checked(&self.queue.read(State::received).head, batch)
     }
 }

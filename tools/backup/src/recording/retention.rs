@@ -1,5 +1,5 @@
 //! Removes what no restore within the retention needs. It decides from the storage alone, and treats the chains of all
-//! recorders alike, so any number of recorders may do it at once.
+//! recorders alike, so any number of recorders may do it at once. Ages are [run times](RunTime).
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -7,125 +7,149 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::Backup;
+use super::queue::Queue;
 use crate::error::{Error, Problem};
 use crate::layout::{self, Chain, Role, StoredSnapshot, folders};
 use crate::storage::Storage;
-use crate::time::Time;
+use crate::time::{RunTime, Time};
 
 /// The bounds of the time between two passes, which is a quarter of the retention.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
-/// Another recorder may still be uploading an unfinished snapshot that is younger than this.
+/// Another recorder may still be uploading an unfinished snapshot that is younger than this. It has no run time yet, so
+/// this is by the wall clock. If that is wrong, the other recorder misses the parts and takes a new snapshot.
 const UPLOAD_GRACE: Duration = Duration::from_secs(24 * 3600);
 
-pub(super) async fn apply(backup: &Backup, cluster: u64) -> Infallible {
+pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
     let retention = backup.options.retention;
     loop {
-        if let Err(error) = remove_old(backup, cluster).await {
-            backup.failed("apply the retention", &error).await;
+        let now = queue.run_time();
+        if let Err(error) = (Pass { backup, now }).run(queue).await {
+            backup.report("apply the retention", &error);
         }
         sleep((retention / 4).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
     }
 }
 
-async fn remove_old(backup: &Backup, cluster: u64) -> Result<(), Error> {
-    let (storage, retention) = (&backup.storage, backup.options.retention);
-    let now = Time::now();
-    let (cutoff, abandoned) = (now.before(retention), now.before(UPLOAD_GRACE));
-    let mut chains = Vec::new();
-    for folder in folders(storage, cluster).await? {
-        chains.push(Chain::list(storage, folder).await?);
-    }
-    // A chain that has ended is the last known state until a later one reaches back to the cutoff. So a backup that was
-    // stopped for long, and starts again on an empty cluster, keeps the old data for a whole retention.
-    let covers = |chain: &&Chain| chain.kept_snapshots().iter().any(|it| restores(it, cutoff));
-    let covering = chains.iter().filter(covers);
-    let covered = covering.map(Chain::last_time).max().unwrap_or_default();
-    for chain in &chains {
-        let ended = chain.last_time();
-        let is_old = match chain.has_begun() {
-            true => ended < cutoff.min(covered),
-            false => ended < abandoned,
-        };
-        match is_old {
-            true => remove_chain(storage, chain).await?,
-            false => trim(backup, chain, cutoff, abandoned).await?,
+struct Pass<'a> {
+    backup: &'a Backup,
+    now: RunTime,
+}
+
+impl Pass<'_> {
+    async fn run(&self, own: &Queue) -> Result<(), Error> {
+        let storage = &self.backup.storage;
+        let mut chains = Vec::new();
+        for folder in folders(storage).await? {
+            storage.remove_drafts(&folder.to_string()).await?;
+            chains.push(Chain::list(storage, folder).await?);
         }
+        // A chain that has ended is the last known state until a later one reaches back a whole retention.
+        let covers = |chain: &&Chain| chain.kept_snapshots().iter().any(|it| self.is_base(it));
+        let covered = chains.iter().filter(covers).map(Chain::rank).max();
+        let mut result = Ok(());
+        for chain in &chains {
+            let is_old = match chain.has_begun() {
+                true => self.is_expired(chain.last_run_time()) && Some(chain.rank()) < covered,
+                false => is_abandoned(chain.last_time()),
+            };
+            result = result.and(match is_old && chain.folder != own.folder {
+                true => remove_chain(storage, chain).await,
+                false => self.trim(chain).await,
+            });
+        }
+        result
+    }
+
+    fn is_expired(&self, time: RunTime) -> bool {
+        self.now.since(time) >= self.backup.options.retention
+    }
+
+    /// Whether all states within the retention come after the snapshot.
+    fn is_base(&self, snapshot: &StoredSnapshot) -> bool {
+        snapshot.is_complete() && snapshot.stored_at().is_some_and(|it| self.is_expired(it))
+    }
+
+    /// The last such snapshot. It is read before earlier ones are given up for it.
+    async fn base<'a>(&self, chain: &'a Chain) -> Result<Option<&'a StoredSnapshot>, Error> {
+        for (index, snapshot) in chain.kept_snapshots().iter().enumerate().rev() {
+            if self.is_base(snapshot) && (index == 0 || self.is_intact(chain, snapshot).await?) {
+                return Ok(Some(snapshot));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn is_intact(&self, chain: &Chain, snapshot: &StoredSnapshot) -> Result<bool, Error> {
+        for number in 1..=snapshot.name.parts {
+            let name = chain.folder.snapshot(&snapshot.name, Role::Part(number));
+            match layout::check(&self.backup.storage, &name).await {
+                Ok(()) => {}
+                // Another recorder's retention is further.
+                Err(Error::Problem(Problem::Missing(_))) => return Ok(false),
+                Err(error @ Error::Problem(_)) => {
+                    self.backup
+                        .report("remove what is before a snapshot", &error);
+                    return Ok(false);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(true)
+    }
+
+    async fn trim(&self, chain: &Chain) -> Result<(), Error> {
+        // An upload that a later one has overtaken is not the running recorder's.
+        let overtaken = chain
+            .snapshots
+            .iter()
+            .rev()
+            .skip_while(|it| it.is_unfinished());
+        let abandoned = overtaken.filter(|it| it.is_unfinished() && is_abandoned(it.name.received));
+        let heads = chain.heads.iter().rev().skip(1);
+        let heads = heads.filter(|it| self.is_expired(**it));
+        let names = abandoned.flat_map(|it| object_names(chain, it));
+        let names = names.chain(heads.map(|it| chain.folder.head(*it)));
+        let removed = self.backup.storage.delete(names.collect()).await;
+        if let Some(base) = self.base(chain).await? {
+            remove_before(self.backup, chain, base).await?;
+        }
+        removed
+    }
+}
+
+fn is_abandoned(time: Time) -> bool {
+    Time::now().since(time) > UPLOAD_GRACE
+}
+
+async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) -> Result<(), Error> {
+    let snapshots = chain.snapshots.iter().take_while(|it| it.name != base.name);
+    let pieces = &chain.pieces[..chain.pieces.len() - chain.pieces_after(&base.name.mark).len()];
+    let names = snapshots.flat_map(|it| object_names(chain, it));
+    let names = Vec::from_iter(names.chain(pieces.iter().map(|it| chain.folder.piece(it))));
+    if names.is_empty() || base.has(Role::Oldest) {
+        return backup.storage.delete(names).await;
+    }
+    let revision = base.name.mark.revision;
+    tracing::info!(chain = %chain.folder.chain, revision, "removing what is before a snapshot");
+    let marker = chain.folder.snapshot(&base.name, Role::Oldest);
+    let mark = || layout::write_marker(&backup.storage, &marker, &chain.label);
+    // A full disk has room for the marker only afterwards. Until then, readers report what is removed as missing.
+    let is_marked = mark().await.is_ok();
+    backup.storage.delete(names).await?;
+    if !is_marked {
+        mark().await?;
     }
     Ok(())
-}
-
-fn restores(snapshot: &StoredSnapshot, time: Time) -> bool {
-    snapshot.name.received <= time && snapshot.is_complete()
-}
-
-/// The snapshot from which the state at `cutoff` is restored. It is read before earlier ones are given up for it.
-async fn base<'a>(
-    backup: &Backup,
-    chain: &'a Chain,
-    cutoff: Time,
-) -> Result<Option<&'a StoredSnapshot>, Error> {
-    for (index, snapshot) in chain.kept_snapshots().iter().enumerate().rev() {
-        if restores(snapshot, cutoff) && (index == 0 || is_intact(backup, chain, snapshot).await?) {
-            return Ok(Some(snapshot));
-        }
-    }
-    Ok(None)
-}
-
-async fn is_intact(
-    backup: &Backup,
-    chain: &Chain,
-    snapshot: &StoredSnapshot,
-) -> Result<bool, Error> {
-    for number in 1..=snapshot.name.parts {
-        let name = chain.folder.snapshot(&snapshot.name, Role::Part(number));
-        match layout::read(&backup.storage, &name).await {
-            Ok(_) => {}
-            // Another recorder's retention is further.
-            Err(Error::Problem(Problem::Missing(_))) => return Ok(false),
-            Err(error @ Error::Problem(_)) => {
-                backup.report("remove what is before a snapshot", &error);
-                return Ok(false);
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(true)
-}
-
-async fn trim(backup: &Backup, chain: &Chain, cutoff: Time, abandoned: Time) -> Result<(), Error> {
-    let (mut snapshots, mut pieces) = (&chain.snapshots[..0], &chain.pieces[..0]);
-    let storage = &backup.storage;
-    let base = base(backup, chain, cutoff).await?;
-    if let Some(base) = base {
-        let before = chain.snapshots.iter().take_while(|it| it.name != base.name);
-        snapshots = &chain.snapshots[..before.count()];
-        pieces = &chain.pieces[..chain.pieces.len() - chain.pieces_after(&base.name.mark).len()];
-    }
-    let is_removing = !snapshots.is_empty() || !pieces.is_empty();
-    if let Some(base) = base.filter(|base| is_removing && !base.has(Role::Oldest)) {
-        let marker = chain.folder.snapshot(&base.name, Role::Oldest);
-        layout::write(storage, &marker, &[]).await?;
-        let revision = base.name.mark.revision;
-        tracing::info!(chain = %chain.folder.chain, revision, "removing what is before a snapshot");
-    }
-    let later = chain.snapshots[snapshots.len()..].iter();
-    let unfinished = later.filter(|it| it.is_unfinished() && it.name.received < abandoned);
-    let snapshots = snapshots.iter().chain(unfinished);
-    let pieces = pieces.iter().map(|piece| chain.folder.piece(piece));
-    let names = snapshots.flat_map(|it| object_names(chain, it));
-    storage.delete(names.chain(pieces).collect()).await
 }
 
 /// Readers skip a chain without a head and a finished snapshot, so those go first.
 async fn remove_chain(storage: &Storage, chain: &Chain) -> Result<(), Error> {
     tracing::info!(chain = %chain.folder.chain, "removing a chain that has ended");
-    let snapshots = chain
-        .snapshots
-        .iter()
-        .flat_map(|it| object_names(chain, it));
-    let names = snapshots.chain([chain.folder.head()]);
+    let snapshots = chain.snapshots.iter();
+    let names = snapshots.flat_map(|it| object_names(chain, it));
+    let heads = [RunTime(0)].into_iter().chain(chain.heads.iter().copied());
+    let names = names.chain(heads.map(|it| chain.folder.head(it)));
     storage.delete(names.collect()).await?;
     let pieces = chain.pieces.iter().map(|piece| chain.folder.piece(piece));
     storage.delete(pieces.collect()).await

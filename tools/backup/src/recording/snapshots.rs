@@ -2,8 +2,9 @@
 //! recorded meanwhile.
 
 use std::convert::Infallible;
-use std::fs::{File, Permissions};
-use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,66 +12,71 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use keystead_feed::{Feed, Source};
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::Backup;
-use super::queue::{Queue, State};
+use super::queue::{Coverage, Queue, State};
+use super::{Backup, uploader};
 use crate::error::Error;
-use crate::layout::{self, Chain, Head, Mark, Role, Snapshot};
+use crate::layout::{self, Head, Mark, Role, Snapshot};
+use crate::scratch::Scratch;
 use crate::time::Time;
 
-/// The size of a part. It passes within the storage's time limit for a request at 300 kB a second.
+/// The size of a part before it is compressed. A part is held in memory, and repeated as a whole.
 const PART_BYTES: u64 = 8 << 20;
 const PARTS_AT_ONCE: usize = 3;
-/// How often the chain is listed, to notice missing pieces.
-const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// The least time between two attempts, unless the interval is shorter. Each one costs the source a pass over its data.
 pub(super) const ATTEMPT_INTERVAL: Duration = Duration::from_secs(60);
+const FILE_NAME: &str = "snapshot";
 
-/// A snapshot in a temporary file without a name.
+/// A snapshot in a temporary file.
 pub(super) struct SnapshotFile {
-    pub cluster: u64,
-    /// The end of a chain that has only this snapshot.
-    pub head: Head,
+    pub snapshot: keystead_feed::Snapshot,
     name: Snapshot,
     file: Arc<File>,
     size_bytes: u64,
+    dir: Scratch,
 }
 
 impl SnapshotFile {
     /// Also returns the feed that continues after the snapshot.
     pub(super) async fn take(source: &Source) -> Result<(SnapshotFile, Feed), Error> {
-        let mut dir = tempfile::Builder::new();
-        dir.prefix("keystead-backup-")
-            .permissions(Permissions::from_mode(0o700));
-        let dir = dir.tempdir().map_err(Error::Temporary)?;
-        let path = dir.path().join("snapshot");
-        let time = Time::now();
+        let dir = Scratch::new()?;
+        let path = dir.path().join(FILE_NAME);
+        let (time, began) = (Time::now(), Instant::now());
         let (snapshot, feed) = source.snapshot(&path).await?;
         let file = File::open(&path).map_err(Error::Temporary)?;
         let size_bytes = file.metadata().map_err(Error::Temporary)?.len();
-        let mark = Mark {
-            by_revision: snapshot.cursor.by_revision,
-            position: snapshot.cursor.position,
-            revision: snapshot.revision,
-            time,
+        let name = Snapshot {
+            mark: Mark {
+                by_revision: snapshot.cursor.by_revision,
+                position: snapshot.cursor.position,
+                revision: snapshot.revision,
+                time,
+            },
+            received: Time(time.0 + began.elapsed().as_millis() as i64 + 1),
+            parts: size_bytes.div_ceil(PART_BYTES) as u32,
         };
         let taken = SnapshotFile {
-            cluster: snapshot.cluster_id,
-            head: Head {
-                mark,
-                cursor: snapshot.cursor,
-                current: time,
-            },
-            name: Snapshot {
-                mark,
-                received: Time::now().max(time),
-                parts: size_bytes.div_ceil(PART_BYTES) as u32,
-            },
+            snapshot,
+            name,
             file: Arc::new(file),
             size_bytes,
+            dir,
         };
         Ok((taken, feed))
+    }
+
+    pub(super) fn path(&self) -> PathBuf {
+        self.dir.path().join(FILE_NAME)
+    }
+
+    /// The end of a chain that has only this snapshot.
+    pub(super) fn head(&self) -> Head {
+        Head {
+            mark: self.name.mark,
+            cursor: self.snapshot.cursor,
+            current: self.name.mark.time,
+        }
     }
 
     async fn part(&self, number: u32) -> Result<Bytes, Error> {
@@ -87,74 +93,88 @@ impl SnapshotFile {
 pub(super) async fn keep(
     backup: &Backup,
     queue: &Queue,
+    source: &Source,
     first: Option<SnapshotFile>,
 ) -> Infallible {
     if let Some(file) = first {
         store_parts(backup, queue, &file).await;
         // A chain with a finished snapshot has a head, so a missing one can be reported.
-        let head = queue.read(|state| state.stored);
-        let write = || layout::write_head(&backup.storage, queue.folder, &head);
-        backup.write("store the chain's head", write).await;
+        uploader::write_head(backup, queue).await;
         finish(backup, queue, &file).await;
         queue.set_has_snapshot();
     }
-    let interval = backup.options.snapshot_interval;
     loop {
-        let pause = match take_if_due(backup, queue).await {
-            Ok(Some(left)) => left.min(CHECK_INTERVAL),
-            Ok(None) => interval.min(ATTEMPT_INTERVAL),
-            Err(error) => {
-                backup.failed("take a snapshot", &error).await;
-                interval.min(ATTEMPT_INTERVAL)
-            }
-        };
-        // Of two recorders, the later one then usually finds the other's snapshot.
-        sleep(pause.mul_f64(1.0 + fastrand::f64() / 10.0)).await;
+        let coverage = until_due(backup, queue).await;
+        if let Err(error) = add(backup, queue, source, coverage).await {
+            backup.failed("take a snapshot", &error).await;
+        }
+        sleep(backup.options.snapshot_interval.min(ATTEMPT_INTERVAL)).await;
     }
 }
 
-/// Returns the time until the next snapshot is due, or `None` if it was.
-async fn take_if_due(backup: &Backup, queue: &Queue) -> Result<Option<Duration>, Error> {
-    let chain = Chain::list(&backup.storage, queue.folder).await?;
-    let run = chain.runs().pop();
-    match run.as_ref().and_then(|run| run.snapshots.last()) {
-        Some(newest) => {
-            backup.metrics.set_snapshot(newest.received);
-            let age = Time::now().since(newest.received);
-            if age < backup.options.snapshot_interval {
-                return Ok(Some(backup.options.snapshot_interval - age));
-            }
-        }
-        None => {
-            for problem in chain.problems() {
-                tracing::warn!(%problem, "the chain needs a new snapshot");
-            }
+/// Waits until the last snapshot is old, or until a restore has none that leads to the newest state.
+async fn until_due(backup: &Backup, queue: &Queue) -> Coverage {
+    // Of two recorders, the later one then usually finds the other's snapshot.
+    let interval = backup.options.snapshot_interval;
+    let interval = interval.mul_f64(1.0 + fastrand::f64() / 10.0);
+    loop {
+        let known = queue.read(|state| state.coverage);
+        let changed = queue.wait_until(|state| state.coverage != known);
+        let Some(coverage) = known else {
+            changed.await;
+            continue;
+        };
+        let Some((received, stored_at)) = coverage.snapshot else {
+            return coverage;
+        };
+        // The wall clock also counts the time in which no recorder ran.
+        let run = stored_at.map(|it| queue.run_time().since(it));
+        let age = Time::now().since(received).max(run.unwrap_or_default());
+        if timeout(interval.saturating_sub(age), changed)
+            .await
+            .is_err()
+        {
+            return coverage;
         }
     }
-    drop(chain);
-    let (file, _) = SnapshotFile::take(&backup.source).await?;
-    let (cursor, own) = (file.head.cursor, queue.read(State::received).cursor);
+}
+
+/// The snapshot gets its times from the chain, where they never go back.
+async fn add(
+    backup: &Backup,
+    queue: &Queue,
+    source: &Source,
+    coverage: Coverage,
+) -> Result<(), Error> {
+    let before = queue.read(State::received).head;
+    let (mut file, _) = SnapshotFile::take(source).await?;
+    let (arrived, cursor, own) = (Instant::now(), file.snapshot.cursor, before.cursor);
     let is_own = (cursor.origin, cursor.by_revision) == (own.origin, own.by_revision);
-    if !is_own || run.is_some_and(|run| cursor.position < run.from.position) {
+    if !is_own || cursor.position < coverage.from {
         tracing::warn!("left out a snapshot of a member that is not in step with the chain");
-        return Ok(None);
+        return Ok(());
     }
     // The snapshot is of this history only if the source still continues the chain after it was taken.
-    let is_confirmed = |state: &State| {
-        state.stored.current > file.name.received && state.stored.mark.position >= cursor.position
+    let is_confirmed = |State { stored, .. }: &State| {
+        stored.confirmed > Some(arrived) && stored.head.mark.position >= cursor.position
     };
     queue.wait_until(is_confirmed).await;
+    let unused = coverage.snapshot.map(|(last, _)| Time(last.0 + 1));
+    let now = queue.read(|state| state.stored.head.time());
+    (file.name.mark.time, file.name.received) = (before.time(), now.max(unused.unwrap_or(now)));
     store_parts(backup, queue, &file).await;
     finish(backup, queue, &file).await;
-    Ok(None)
+    queue.new_snapshot.notify_one();
+    Ok(())
 }
 
 async fn store_parts(backup: &Backup, queue: &Queue, file: &SnapshotFile) {
+    let (storage, recipients) = (&backup.storage, &backup.options.recipients);
     let store = async |number| {
         let name = queue.folder.snapshot(&file.name, Role::Part(number));
         let write = || async {
-            let content = [file.part(number).await?];
-            layout::write(&backup.storage, &name, &content).await
+            let content = vec![file.part(number).await?];
+            layout::write(storage, recipients, &name, content, None).await
         };
         backup.write("store a snapshot", write).await;
     };
@@ -163,10 +183,10 @@ async fn store_parts(backup: &Backup, queue: &Queue, file: &SnapshotFile) {
 }
 
 async fn finish(backup: &Backup, queue: &Queue, file: &SnapshotFile) {
-    let name = queue.folder.snapshot(&file.name, Role::Stored);
-    let write = || layout::write(&backup.storage, &name, &[]);
+    let role = Role::Stored(queue.run_time());
+    let name = queue.folder.snapshot(&file.name, role);
+    let write = || layout::write_marker(&backup.storage, &name, &queue.label);
     backup.write("store a snapshot", write).await;
-    backup.metrics.set_snapshot(file.name.received);
     let (revision, bytes) = (file.name.mark.revision, file.size_bytes);
     tracing::info!(chain = %queue.folder.chain, revision, bytes, "stored a snapshot");
 }

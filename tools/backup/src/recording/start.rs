@@ -1,153 +1,293 @@
-//! Finds where to record: after the end of the newest chain if the source can continue there, or else in a new chain.
+//! Finds where to record: after the end of the newest chain if the primary can continue there, or else in a new chain.
+
+use std::time::Duration;
 
 use keystead_client::Kind;
-use keystead_feed::{Feed, FeedError};
+use keystead_feed::{Earlier, Feed, FeedError, Kinship, NoPrimary, Primary, Survey, Why};
 use keystead_proto::replication::Batch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::Backup;
 use super::queue::{advanced, checked};
 use super::snapshots::{ATTEMPT_INTERVAL, SnapshotFile};
+use super::uploader::HEAD_INTERVAL;
+use super::{Backup, inspection, is_ahead_of_clock};
 use crate::error::{Error, Problem};
-use crate::layout::{self, ChainId, Folder, Head, Piece, clusters, folders};
+use crate::layout::{self, Chain, ChainId, Folder, Head, Label, Piece, PieceEnd, folders};
 use crate::storage::{Storage, is_refusal};
-use crate::time::Time;
+use crate::time::{RunTime, Time};
 
-/// A chain, and the feed that continues it.
+/// The generation of a chain in the first layout once it is continued. New chains have higher ones.
+const CONTINUED: u64 = 1;
+/// How often the head of another recorder is read, to see whether that still runs.
+const HEAD_POLL: Duration = Duration::from_millis(500);
+
+/// The primary, a chain, and the feed that continues it.
 pub(super) struct Start {
-    pub folder: Folder,
-    pub head: Head,
-    pub feed: Feed,
-    /// The batch with which the feed has proved that it continues an existing chain.
-    pub batch: Option<Batch>,
-    /// The first snapshot of a new chain.
-    pub file: Option<SnapshotFile>,
+    pub survey: Survey,
+    pub primary: Primary,
+    /// The highest that is stored.
+    pub run_time: RunTime,
+    pub place: Place,
 }
 
-/// Tries until it succeeds. `broken` is the chain that has just ended; without one, a refusal is an error in the
-/// configuration and is returned.
-pub(super) async fn find(backup: &Backup, broken: Option<Folder>) -> Result<Start, Error> {
+pub(super) struct Place {
+    pub folder: Folder,
+    pub label: Label,
+    pub head: Head,
+    pub feed: Feed,
+    pub origin: Origin,
+}
+
+pub(super) enum Origin {
+    /// With the batch that has proved it, and the chain's last head.
+    Continued(Batch, Option<RunTime>),
+    /// With its first snapshot.
+    New(SnapshotFile),
+}
+
+/// Tries until it succeeds. When the recorder has just started, a refusal is an error in its configuration and is returned.
+pub(super) async fn find(backup: &Backup, is_first: bool) -> Result<Start, Error> {
     loop {
-        let error = match try_to_find(backup, broken).await {
+        let error = match try_to_find(backup, is_first).await {
             Ok(Some(start)) => return Ok(start),
             Ok(None) => continue,
             Err(error) => error,
         };
         let is_refused = match &error {
-            Error::OtherCluster { .. } | Error::Problem(Problem::Newer { .. }) => {
-                return Err(error);
-            }
+            Error::Problem(Problem::Newer { .. }) => return Err(error),
             Error::Cluster(error) => {
                 matches!(error.kind, Kind::Unauthenticated | Kind::PermissionDenied)
             }
             Error::Feed(FeedError::Unreachable(_) | FeedError::NeedsSnapshot(_)) => false,
             Error::Storage(error) => is_refusal(error),
+            Error::OtherCluster { .. } | Error::OtherRecorder(_) | Error::Encrypted(_) => true,
             Error::Feed(_) | Error::Temporary(_) => true,
             _ => false,
         };
-        if is_refused && broken.is_none() {
+        if is_refused && is_first {
             return Err(error);
         }
         backup.failed("start the backup", &error).await;
-        if matches!(error, Error::Feed(FeedError::Save(_) | FeedError::File(_))) {
+        if let Error::Feed(FeedError::Save(_) | FeedError::File(_)) | Error::OtherRecorder(_) =
+            error
+        {
             sleep(ATTEMPT_INTERVAL).await;
         }
     }
 }
 
 /// `None` if the endpoints have changed their cluster meanwhile.
-async fn try_to_find(backup: &Backup, broken: Option<Folder>) -> Result<Option<Start>, Error> {
+async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, Error> {
     let storage = &backup.storage;
-    let stored = clusters(storage).await?;
-    let cluster = backup.source.client().members().await?.header.cluster_id;
-    if let Some(&found) = stored.first().filter(|_| !stored.contains(&cluster)) {
+    let mut chains = Vec::new();
+    for folder in folders(storage).await? {
+        chains.extend(Some(Chain::outline(storage, folder).await?).filter(Chain::has_begun));
+    }
+    let newest = match chains.iter().max_by_key(|it| it.rank()) {
+        Some(chain) => Some((chain, end_of(storage, chain).await?)),
+        None => None,
+    };
+    if let Some((chain, Some(head))) = newest.filter(|_| is_first && backup.metrics.is_blank()) {
+        let coverage = inspection::coverage(storage, chain.folder, head).await?;
+        if coverage.is_some_and(|it| it.snapshot.is_some()) && !is_ahead_of_clock(&head) {
+            backup.metrics.set_found(&head);
+        }
+    }
+    let survey = Survey::start(&backup.client)?;
+    let known = newest.and_then(|(chain, _)| chain.label.timeline.as_ref());
+    let primary = survey.primary(known).await.map_err(|error| match error {
+        NoPrimary::Call(error) => Error::Cluster(error),
+        other => Error::NoPrimary(other),
+    })?;
+    let place = match newest {
+        Some((chain, head)) => {
+            admit(backup, &primary, &chains, chain)?;
+            follow(backup, &primary, chain, head, is_first).await?
+        }
+        None => begin(backup, &primary, None).await?,
+    };
+    let run_time = chains.iter().map(Chain::last_run_time).max();
+    Ok(place.map(|place| Start {
+        survey,
+        primary,
+        run_time: run_time.unwrap_or_default(),
+        place,
+    }))
+}
+
+fn admit(backup: &Backup, primary: &Primary, all: &[Chain], newest: &Chain) -> Result<(), Error> {
+    let (url, cluster) = (backup.storage.to_string(), primary.cluster_id());
+    let is_own = |chain: &Chain| {
+        let timeline = chain.label.timeline.as_ref();
+        chain.folder.cluster == cluster || timeline.is_some_and(|it| primary.continues(it))
+    };
+    if !all.iter().any(is_own) {
+        let found = newest.folder.cluster;
         return Err(Error::OtherCluster {
-            url: storage.to_string(),
+            url,
             found,
             cluster,
         });
     }
-    let newest = newest_chain(storage, cluster).await?;
-    if let Some((folder, head)) = newest.filter(|(folder, _)| Some(*folder) != broken)
-        && let Some(start) = resume(backup, folder, head).await?
-    {
-        return Ok(Some(start));
+    match newest.label.recipients != 0 && backup.options.recipients.is_empty() {
+        true => Err(Error::Encrypted(url)),
+        false => Ok(()),
     }
-    let (file, feed) = SnapshotFile::take(&backup.source).await?;
-    if file.cluster != cluster {
-        return Ok(None);
-    }
-    let chain = ChainId(fastrand::u32(..));
-    tracing::info!(%chain, revision = file.head.mark.revision, "began a chain");
-    backup.metrics.chains.inc();
-    Ok(Some(Start {
-        folder: Folder { cluster, chain },
-        head: file.head,
-        feed,
-        batch: None,
-        file: Some(file),
-    }))
 }
 
-/// The chain with the latest head that is intact.
-async fn newest_chain(storage: &Storage, cluster: u64) -> Result<Option<(Folder, Head)>, Error> {
-    let mut heads = Vec::new();
-    for folder in folders(storage, cluster).await? {
-        match layout::read_head(storage, folder).await {
-            Ok(head) => heads.push((folder, head)),
-            Err(Error::Problem(Problem::Missing(_) | Problem::Damaged { .. })) => {}
-            Err(error) => return Err(error),
+/// Continues the newest chain, which ends at `head`, or begins the next one.
+async fn follow(
+    backup: &Backup,
+    primary: &Primary,
+    chain: &Chain,
+    head: Option<Head>,
+    is_first: bool,
+) -> Result<Option<Place>, Error> {
+    let (folder, has_keys) = (chain.folder, has_keys(backup, chain));
+    let gap = match resume(primary, chain, head).await {
+        // A recorder that has just started first reads what it has missed, and then ends a chain that is ahead.
+        Ok(place)
+            if has_keys
+                && chain.has_snapshot()
+                && (is_first || !is_ahead_of_clock(&place.head)) =>
+        {
+            tracing::info!(chain = %folder.chain, revision = place.head.mark.revision, "continuing the chain");
+            return Ok(Some(place));
         }
-    }
-    Ok(heads.into_iter().max_by_key(|(_, head)| head.current))
-}
-
-/// `None` if the source cannot continue the chain.
-async fn resume(backup: &Backup, folder: Folder, head: Head) -> Result<Option<Start>, Error> {
-    let head = after_last_piece(&backup.storage, folder, head).await?;
-    backup.metrics.set_stored(&head);
-    // Without a digest, a restored source that has passed the position would be taken for the original.
-    if head.cursor.digest == 0 {
-        return Ok(None);
-    }
-    let chain = folder.chain;
-    let mut feed = backup.source.follow(head.cursor).await;
-    let batch = match feed.next().await.and_then(|it| checked(&head, it)) {
-        Err(why @ FeedError::NeedsSnapshot(_)) => {
-            tracing::warn!(%chain, %why, "the chain ends");
-            return Ok(None);
+        Ok(_) => None,
+        Err(FeedError::NeedsSnapshot(why)) => {
+            tracing::warn!(chain = %folder.chain, %why, "the chain ends");
+            Some(why)
         }
-        batch => batch?,
+        Err(error) => return Err(error.into()),
     };
-    tracing::info!(%chain, revision = head.mark.revision, "continuing the chain");
-    Ok(Some(Start {
-        folder,
+    let earlier = Earlier {
+        cursor: head.map(|it| it.cursor).unwrap_or_default(),
+        revision: head.map_or(0, |it| it.mark.revision),
+        timeline: chain.label.timeline.clone(),
+        gap,
+    };
+    begin(backup, primary, Some((chain, earlier))).await
+}
+
+/// A chain has one set of keys, so that any one of them restores it.
+fn has_keys(backup: &Backup, chain: &Chain) -> bool {
+    chain.label.recipients == backup.options.recipients.checksum()
+}
+
+async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<Place, FeedError> {
+    // Without a digest, a restored source that has passed the position would be taken for the original.
+    let head = head.filter(|it| it.cursor.digest != 0);
+    let head = head.ok_or_else(|| Why::Log("its end is not known".to_owned()))?;
+    if head.cursor.by_revision != primary.is_etcd() || chain.folder.cluster != primary.cluster_id()
+    {
+        return Err(Why::OtherCluster.into());
+    }
+    let mut feed = primary.source.follow(head.cursor).await;
+    let batch = checked(&head, feed.next().await?)?;
+    // A source gets its timeline from the first feed after an upgrade or a restore.
+    let timeline = chain.label.timeline.as_ref().filter(|it| it.id != 0);
+    if timeline.is_some_and(|it| Some(it) != batch.timeline.as_ref()) {
+        return Err(Why::Restored.into());
+    }
+    Ok(Place {
+        folder: chain.folder,
+        label: Label {
+            generation: chain.label.generation.max(CONTINUED),
+            timeline: batch.timeline.clone(),
+            ..chain.label
+        },
         head,
         feed,
-        batch: Some(batch),
-        file: None,
+        origin: Origin::Continued(batch, chain.heads.last().copied()),
+    })
+}
+
+async fn begin(
+    backup: &Backup,
+    primary: &Primary,
+    after: Option<(&Chain, Earlier)>,
+) -> Result<Option<Place>, Error> {
+    let (file, feed) = SnapshotFile::take(&primary.source).await?;
+    let cluster = file.snapshot.cluster_id;
+    if cluster != primary.cluster_id() {
+        return Ok(None);
+    }
+    let history = file.snapshot.timeline.as_ref().map(|it| it.history);
+    let mut label = Label {
+        generation: CONTINUED + 1,
+        history: history.unwrap_or(0),
+        timeline: file.snapshot.timeline.clone(),
+        recipients: backup.options.recipients.checksum(),
+    };
+    if let Some((chain, earlier)) = after {
+        let kinship = Kinship::of(&file.snapshot, &file.path(), &earlier).await?;
+        let is_sure = kinship == Kinship::Continues && has_keys(backup, chain);
+        if !is_sure && is_recorded(&backup.storage, chain.folder).await? {
+            return Err(Error::OtherRecorder(backup.storage.to_string()));
+        }
+        label.generation = label.generation.max(chain.label.generation + 1);
+        label.history = match kinship {
+            Kinship::Continues | Kinship::Unknown => chain.label.history,
+            Kinship::Other => {
+                tracing::warn!(chain = %chain.folder.chain, "the cluster has another history than the last chain");
+                history.unwrap_or_else(|| fastrand::u64(1..))
+            }
+        };
+    }
+    let chain = ChainId(fastrand::u32(..));
+    tracing::info!(%chain, revision = file.snapshot.revision, "began a chain");
+    backup.metrics.chains.inc();
+    Ok(Some(Place {
+        folder: Folder { cluster, chain },
+        label,
+        head: file.head(),
+        feed,
+        origin: Origin::New(file),
     }))
 }
 
-/// A killed recorder has written some pieces after its last head.
-async fn after_last_piece(storage: &Storage, folder: Folder, head: Head) -> Result<Head, Error> {
+/// Whether another recorder still works on the chain. One that is just leaving it writes one more head.
+async fn is_recorded(storage: &Storage, folder: Folder) -> Result<bool, Error> {
+    let last_head = async || {
+        let (heads, _) = layout::read_heads(storage, folder).await?;
+        Ok::<_, Error>(heads.last().copied())
+    };
+    let (mut latest, mut since, mut advances) = (last_head().await?, Instant::now(), 0);
+    while advances < 2 && since.elapsed() < HEAD_INTERVAL * 3 / 2 {
+        sleep(HEAD_POLL).await;
+        let now = last_head().await?;
+        if now > latest {
+            (latest, since, advances) = (now, Instant::now(), advances + 1);
+        }
+    }
+    Ok(advances == 2)
+}
+
+/// A killed recorder has written some pieces after its last head. `None` if the chain has no intact head.
+async fn end_of(storage: &Storage, chain: &Chain) -> Result<Option<Head>, Error> {
+    let (folder, Ok(head)) = (chain.folder, chain.head.clone()) else {
+        return Ok(None);
+    };
     let mut later = Vec::new();
     let add = |name: &str, _| later.extend(Piece::parse(name));
     let mark = head.mark.to_string();
     storage.list(&folder.changes(), Some(&mark), add).await?;
     let last = later.iter().max_by_key(|piece| piece.end.order());
     let Some(last) = last.filter(|piece| piece.end.order() > head.mark.order()) else {
-        return Ok(head);
+        return Ok(Some(head));
     };
-    let entries = match layout::read_piece(storage, folder, last).await {
-        Err(Error::Problem(Problem::Missing(_) | Problem::Damaged { .. })) => return Ok(head),
-        entries => entries?,
-    };
-    let end = entries.iter().fold(head, |head, entry| {
-        advanced(head, &entry.batch, Time(entry.received_ms))
-    });
-    Ok(Head {
-        mark: last.end,
-        ..end
-    })
+    Ok(Some(
+        match layout::read_end(storage, &folder.piece(last)).await {
+            Ok(PieceEnd::Head(end)) => end,
+            Ok(PieceEnd::After(entries)) => Head {
+                mark: last.end,
+                ..entries.iter().fold(head, |head, entry| {
+                    advanced(head, &entry.batch, Time(entry.received_ms))
+                })
+            },
+            Err(Error::Problem(Problem::Missing(_) | Problem::Damaged { .. })) => head,
+            Err(error) => return Err(error),
+        },
+    ))
 }

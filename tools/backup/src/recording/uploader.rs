@@ -9,10 +9,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Backup;
 use super::queue::{Queue, State};
-use crate::layout::{self, Head};
+use crate::layout;
+use crate::time::RunTime;
 
-/// How often the head is replaced, if it has changed.
-const HEAD_INTERVAL: Duration = Duration::from_secs(4);
+/// How often a head is written.
+pub(super) const HEAD_INTERVAL: Duration = Duration::from_secs(4);
 
 /// Returns when the queue is closed, and everything is stored with the first snapshot.
 pub(super) async fn upload(backup: &Backup, queue: &Queue) {
@@ -31,8 +32,7 @@ pub(super) async fn upload(backup: &Backup, queue: &Queue) {
 }
 
 async fn write_all(backup: &Backup, queue: &Queue) {
-    let (mut last_piece, mut next_head) = (None::<Instant>, Instant::now() + HEAD_INTERVAL);
-    let mut written = None;
+    let (mut last_piece, mut next_head) = (None::<Instant>, Instant::now());
     while !queue.read(|state| state.is_closed && state.is_empty()) {
         let has_work = queue.wait_until(|state| state.is_closed || !state.is_empty());
         if timeout_at(next_head, has_work).await.is_ok() {
@@ -44,29 +44,46 @@ async fn write_all(backup: &Backup, queue: &Queue) {
             write_piece(backup, queue).await;
         }
         if Instant::now() >= next_head {
-            write_head(backup, queue, &mut written).await;
+            if queue.read(|state| state.has_snapshot) {
+                write_head(backup, queue).await;
+            }
             next_head = Instant::now() + HEAD_INTERVAL;
         }
     }
     queue.wait_until(|state| state.has_snapshot).await;
-    write_head(backup, queue, &mut written).await;
+    write_head(backup, queue).await;
 }
 
 async fn write_piece(backup: &Backup, queue: &Queue) {
-    let Some((piece, content)) = queue.read(State::next_piece) else {
+    let Some((piece, end, content)) = queue.read(State::next_piece) else {
         return;
     };
-    let name = queue.folder.piece(&piece);
-    let write = || layout::write(&backup.storage, &name, &content);
+    let (name, recipients) = (queue.folder.piece(&piece), &backup.options.recipients);
+    let write = || {
+        layout::write(
+            &backup.storage,
+            recipients,
+            &name,
+            content.clone(),
+            Some(&end),
+        )
+    };
     backup.write("store changes", write).await;
     queue.remove(content.len());
 }
 
-async fn write_head(backup: &Backup, queue: &Queue, written: &mut Option<Head>) {
-    let head = queue.read(|state| state.has_snapshot.then_some(state.stored));
-    if let Some(head) = head.filter(|head| Some(*head) != *written) {
-        let write = || layout::write_head(&backup.storage, queue.folder, &head);
-        backup.write("store the chain's head", write).await;
-        *written = Some(head);
+/// Writes a new head, and removes the one before it.
+pub(super) async fn write_head(backup: &Backup, queue: &Queue) {
+    let (head, before) = queue.read(|state| (state.stored.head, state.last_head));
+    let unused = RunTime(before.map_or(0, |it| it.0 + 1));
+    let now = queue.run_time().max(unused);
+    let name = queue.folder.head(now);
+    let write = || layout::write_head(&backup.storage, &name, &head, &queue.label);
+    backup.write("store the chain's head", write).await;
+    queue.set_last_head(now);
+    let names = Vec::from_iter(before.map(|it| queue.folder.head(it)));
+    if let Err(error) = backup.storage.delete(names).await {
+        // A bucket may lock its objects for a time. The retention removes the head later.
+        tracing::debug!(%error, "cannot remove a head");
     }
 }

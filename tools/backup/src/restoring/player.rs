@@ -11,6 +11,7 @@ use keystead_server::snapshot::{Replay, ReplayError, RestoreError};
 use tempfile::NamedTempFile;
 
 use crate::error::{Error, Problem};
+use crate::keys::Identities;
 use crate::layout::{self, Chain, Entry, Mark, Piece, Role, Snapshot};
 use crate::listing::Point;
 use crate::storage::Storage;
@@ -23,6 +24,7 @@ pub(super) const READS_AT_ONCE: usize = 16;
 /// What a command has found while it read one chain.
 pub(super) struct Reading<'a> {
     pub storage: &'a Storage,
+    pub identities: &'a Identities,
     pub chain: &'a Chain,
     pub scratch: &'a Path,
     pub problems: Vec<Problem>,
@@ -69,9 +71,15 @@ pub(super) struct Player {
 }
 
 impl<'a> Reading<'a> {
-    pub(super) fn new(storage: &'a Storage, chain: &'a Chain, scratch: &'a Path) -> Self {
+    pub(super) fn new(
+        storage: &'a Storage,
+        identities: &'a Identities,
+        chain: &'a Chain,
+        scratch: &'a Path,
+    ) -> Self {
         Reading {
             storage,
+            identities,
             chain,
             scratch,
             problems: Vec::new(),
@@ -91,7 +99,7 @@ impl<'a> Reading<'a> {
 
     pub(super) async fn load(&self, snapshot: &Snapshot) -> Result<Player, Error> {
         let name = |number| self.chain.folder.snapshot(snapshot, Role::Part(number));
-        let read = async |number| layout::read(self.storage, &name(number)).await;
+        let read = async |number| layout::read(self.storage, self.identities, &name(number)).await;
         let mut parts = stream::iter(1..=snapshot.parts)
             .map(read)
             .buffered(READS_AT_ONCE);
@@ -115,9 +123,14 @@ impl<'a> Reading<'a> {
 
     /// Applies pieces up to the limit. After an error the player must be dropped.
     pub(super) async fn play(&mut self, player: &mut Player, limit: Limit) -> Result<Ended, Error> {
-        let (storage, folder) = (self.storage, self.chain.folder);
+        let (storage, identities, folder) = (self.storage, self.identities, self.chain.folder);
         'path: loop {
-            let read = async |piece| (piece, layout::read_piece(storage, folder, &piece).await);
+            let read = async |piece| {
+                (
+                    piece,
+                    layout::read_piece(storage, identities, &folder.piece(&piece)).await,
+                )
+            };
             let path = self.path(player.mark);
             let mut pieces = stream::iter(path).map(read).buffered(READS_AT_ONCE);
             loop {

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use keystead_proto::internal::Timeline;
 use keystead_server::snapshot::{Replay, ReplayError};
 use tempfile::NamedTempFile;
 
@@ -10,18 +11,21 @@ use super::on_thread;
 use super::player::{Ended, Limit, Player, Reading};
 use super::target::{Choice, Target};
 use crate::error::{Error, Problem};
-use crate::layout::ChainId;
+use crate::keys::Identities;
+use crate::layout::{Chain, ChainId};
 use crate::listing::{Listing, Span, chains};
 use crate::storage::Storage;
 use crate::time::Time;
 
 /// What to restore, and where.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Request {
     /// The state.
     pub target: Target,
     /// The only chain to look at.
     pub chain: Option<ChainId>,
+    /// The keys for an encrypted backup.
+    pub identities: Identities,
     /// The snapshot file to write. It appears when it is complete, and only its owner can read it.
     pub file: PathBuf,
     /// A private directory with room for the data twice.
@@ -29,7 +33,7 @@ pub struct Request {
 }
 
 /// The state in a restored file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Restored {
     /// Its revision.
@@ -41,10 +45,14 @@ pub struct Restored {
     pub time: Time,
     /// The chain that had it.
     pub chain: ChainId,
+    /// The source's timeline, from which a restored member descends.
+    pub timeline: Option<Timeline>,
     /// Whether the chain has no later revision, so that a running recorder may still add to this one.
     pub is_last: bool,
     /// If the newest state was wanted, the last span with a higher revision. The source may have lost its data since.
     pub higher: Option<Span>,
+    /// If the newest state was wanted, the last span of a history that it does not continue.
+    pub unrelated: Option<Span>,
     /// What is missing or damaged in the chain, as far as the restore has seen. None of it was needed for the keys.
     pub problems: Vec<Problem>,
 }
@@ -72,22 +80,34 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
         }
     }
     let choice = target.choose(&chains)?;
-    let mut reading = Reading::new(storage, choice.chain, &request.scratch);
+    let mut reading = Reading::new(storage, &request.identities, choice.chain, &request.scratch);
     let player = play(&mut reading, &choice, target).await?;
     let time = player.current;
     let saved = save(player.replay, path).map_err(unwritable)?;
     let mut problems = choice.chain.problems();
     problems.append(&mut reading.problems);
-    let spans = Listing::of(&chains).spans.into_iter();
-    let higher = spans.filter(|it| target == Target::Newest && it.last.revision > saved.revision);
-    let higher = higher.max_by_key(|it| it.last.time);
+    let others = if target == Target::Newest {
+        &chains[..]
+    } else {
+        &[]
+    };
+    let spans = Listing::of(others).spans;
+    let higher = spans.iter().rfind(|it| it.last.revision > saved.revision);
+    let is_unrelated = |span: &&Span| {
+        let differs = |it: &Chain| it.label.history != choice.chain.label.history;
+        others
+            .iter()
+            .any(|it| it.folder.chain == span.chain && differs(it))
+    };
     Ok(Restored {
         revision: saved.revision,
         keys: saved.keys,
         time,
         chain: choice.span.chain,
         is_last: saved.revision >= choice.span.last.revision,
-        higher,
+        timeline: choice.chain.label.timeline.clone(),
+        higher: higher.copied(),
+        unrelated: spans.iter().rfind(is_unrelated).copied(),
         problems,
     })
 }

@@ -10,7 +10,7 @@ use crate::time::Time;
 /// The state to restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Target {
-    /// The last one in the backup.
+    /// The last one of the chain that began last.
     #[default]
     Newest,
     /// The last one with this revision, which includes later changes of leases and users.
@@ -46,7 +46,7 @@ impl Target {
         }
     }
 
-    /// Chooses among `chains`, of which there is at least one.
+    /// Chooses among `chains`, which are in order.
     pub(super) fn choose(self, chains: &[Chain]) -> Result<Choice<'_>, Error> {
         let mut all = Vec::new();
         for chain in chains {
@@ -54,46 +54,51 @@ impl Target {
             all.extend(chain.runs().into_iter().filter_map(choice));
         }
         let spans = Vec::from_iter(all.iter().map(|choice| choice.span));
-        let newest = chains
-            .iter()
-            .flat_map(Chain::runs)
-            .map(|run| run.until)
-            .max();
-        all.retain(|Choice { span, .. }| match self {
-            Target::Newest => Some(span.last.time) >= newest,
+        let newest = chains.last();
+        let newest = newest.and_then(|chain| Some((chain.folder, chain.runs().pop()?.from)));
+        all.retain(|Choice { chain, run, span }| match self {
+            Target::Newest => Some((chain.folder, run.from)) == newest,
             Target::Revision(it) => (span.first.revision..=span.last.revision).contains(&it),
             Target::Time(time) => (span.first.time..=span.last.time).contains(&time),
         });
         self.refuse_two_histories(&all)?;
-        // A span that goes on after the revision has its last state for certain.
+        // A span that goes on after the revision has its last state for certain. Among equals, the last one wins.
         let goes_on = |span: &Span| matches!(self, Target::Revision(it) if span.last.revision > it);
-        let best = all
-            .into_iter()
-            .max_by_key(|it| (goes_on(&it.span), it.span.first.time));
+        let best = all.into_iter().max_by_key(|it| goes_on(&it.span));
         best.ok_or_else(|| self.unavailable(self.alternatives(chains, &spans)))
     }
 
     fn refuse_two_histories(self, choices: &[Choice]) -> Result<(), Error> {
-        let spans = || choices.iter().map(|choice| &choice.span);
-        let went_back = |old: &Span, new: &Span| {
-            old.chain != new.chain
-                && old.last.time <= new.first.time
-                && old.last.revision > new.first.revision
-        };
-        let pairs = spans().flat_map(|old| spans().map(move |new| (old, new)));
-        for (old, new) in pairs {
-            let cause = match old.cluster_id == new.cluster_id {
-                true if went_back(old, new) => "the cluster was restored or replaced",
-                true => continue,
-                false => "they belong to different clusters",
-            };
-            return Err(self.unavailable(format!(
-                "both chain {}, which ends at {}, and chain {}, which begins at {}, have it, because {cause}: choose one \
-                 with --chain",
-                old.chain, old.last.time, new.chain, new.first.time
-            )));
+        for (index, new) in choices.iter().enumerate() {
+            if let Some(old) = choices[..index]
+                .iter()
+                .find(|old| self.tells_apart(old, new))
+            {
+                let (old, new) = (old.span, new.span);
+                return Err(self.unavailable(format!(
+                    "both chain {}, which ends at {}, and chain {}, which begins at {}, have it, because the cluster \
+                     was restored or replaced: choose one with --chain",
+                    old.chain, old.last.time, new.chain, new.first.time
+                )));
+            }
         }
         Ok(())
+    }
+
+    /// Whether two spans that both have the target may have different states there.
+    fn tells_apart(self, old: &Choice, new: &Choice) -> bool {
+        let (was, is) = (&old.chain.label, &new.chain.label);
+        let went_back = old.span.last.revision > new.span.first.revision;
+        if was.generation == 0 {
+            // The first layout has only times to tell a restored cluster from a second recorder.
+            let is_restored = went_back && old.span.last.time <= new.span.first.time;
+            let is_other = old.span.cluster_id != new.span.cluster_id;
+            return old.span.chain != new.span.chain && (is_restored || is_other);
+        }
+        // At a time, the later timeline was the primary.
+        let has_branched =
+            went_back && was.timeline != is.timeline && matches!(self, Target::Revision(_));
+        was.history != is.history || has_branched
     }
 
     /// Names the nearest states that the backup has, and what is missing.
@@ -104,8 +109,8 @@ impl Target {
             Target::Time(time) => span.last.time < time,
         };
         let (earlier, later): (Vec<&Span>, Vec<&Span>) = spans.iter().partition(is_earlier);
-        let before = earlier.iter().map(|it| it.last).max_by_key(|it| it.time);
-        let after = later.iter().map(|it| it.first).min_by_key(|it| it.time);
+        let before = earlier.last().map(|it| it.last);
+        let after = later.first().map(|it| it.first);
         let problems = chains.iter().flat_map(Chain::problems);
         let mut parts = Vec::from_iter(problems.map(|problem| problem.to_string()));
         parts.push(match (before, after) {

@@ -8,6 +8,7 @@ use futures::{StreamExt, stream};
 use super::on_thread;
 use super::player::{Limit, Player, READS_AT_ONCE, Reading, replay_error};
 use crate::error::{Error, Problem};
+use crate::keys::Identities;
 use crate::layout::{self, Chain, Role, Run, Snapshot};
 use crate::listing::{Listing, chains};
 use crate::storage::Storage;
@@ -25,17 +26,25 @@ pub struct Verified {
 /// Reads and replays a whole backup. `scratch` is a private directory with room for the data three times.
 ///
 /// # Errors
-/// [`Error::Empty`], [`Error::Storage`] and [`Error::Temporary`]. Problems of the backup are in the result.
-pub async fn verify(storage: &Storage, scratch: PathBuf) -> Result<Verified, Error> {
+/// [`Error::Empty`], [`Error::NoIdentity`], [`Error::Storage`] and [`Error::Temporary`]. Problems of the backup are in the result.
+pub async fn verify(
+    storage: &Storage,
+    identities: Identities,
+    scratch: PathBuf,
+) -> Result<Verified, Error> {
     let storage = storage.clone();
-    on_thread(move || async move { verify_chains(&storage, &scratch).await }).await
+    on_thread(move || async move { verify_chains(&storage, &identities, &scratch).await }).await
 }
 
-async fn verify_chains(storage: &Storage, scratch: &Path) -> Result<Verified, Error> {
+async fn verify_chains(
+    storage: &Storage,
+    identities: &Identities,
+    scratch: &Path,
+) -> Result<Verified, Error> {
     let chains = chains(storage).await?;
     let (mut listing, mut pieces) = (Listing::of(&chains), 0);
     for chain in &chains {
-        let mut reading = Reading::new(storage, chain, scratch);
+        let mut reading = Reading::new(storage, identities, chain, scratch);
         for run in chain.runs() {
             replay(&mut reading, &run).await?;
         }
@@ -109,10 +118,15 @@ fn compare(
 
 /// Checks the pieces that no replay has needed.
 async fn read_the_rest(reading: &mut Reading<'_>) -> Result<(), Error> {
-    let (storage, folder) = (reading.storage, reading.chain.folder);
+    let (storage, identities, folder) = (reading.storage, reading.identities, reading.chain.folder);
     let mut rest = reading.chain.kept_pieces().to_vec();
     rest.retain(|piece| !reading.intact.contains(piece) && !reading.unusable.contains(piece));
-    let read = async |piece| (piece, layout::read_piece(storage, folder, &piece).await);
+    let read = async |piece| {
+        (
+            piece,
+            layout::read_piece(storage, identities, &folder.piece(&piece)).await,
+        )
+    };
     let mut rest = stream::iter(rest).map(read).buffered(READS_AT_ONCE);
     while let Some((piece, entries)) = rest.next().await {
         if reading.note(entries)?.is_some() {

@@ -1,0 +1,94 @@
+//! What is stored is compressed, and with recipients only their private keys read it.
+
+use std::fs;
+
+use age::secrecy::ExposeSecret;
+use keystead_tests::{Server, Unary};
+
+use super::{Place, assert_says, errors, keys};
+use crate::conformance::requests::put;
+
+/// The flags that encrypt to a new key, and that read with it.
+#[expect(deprecated, reason = "classic keys must work too")]
+fn key(place: &Place, name: &str, is_post_quantum: bool) -> (String, String) {
+    let (classic, quantum) = (
+        age::x25519::Identity::generate(),
+        age::pq::Identity::generate(),
+    );
+    let (public, private) = match is_post_quantum {
+        true => (quantum.to_public().to_string(), quantum.to_string()),
+        false => (classic.to_public().to_string(), classic.to_string()),
+    };
+    let file = place.dir.path().join(name);
+    fs::write(&file, private.expose_secret()).expect("written");
+    (
+        format!("--encrypt-to={public}"),
+        format!("--identity={}", file.display()),
+    )
+}
+
+#[tokio::test]
+async fn a_recorder_needs_no_private_key_and_a_restore_needs_any_one() {
+    let (place, source) = (Place::new(), Server::keystead().await);
+    let [ann, bob] = ["ann", "bob"].map(|name| key(&place, name, false));
+    let next = key(&place, "next", true);
+    let recorder = place.recording(&source, &[&ann.0, &bob.0]).await;
+    recorder.stores(&source, "a").await;
+    drop(recorder);
+    let recorder = place.recording(&source, &[&bob.0, &ann.0]).await;
+    let last = recorder.stores(&source, "b").await;
+    recorder.stop().await;
+    assert_eq!(place.spans(), [(1, last)]);
+    assert_eq!(place.list()["spans"][0]["encrypted"], true);
+    for file in [place.files("/changes/"), place.files("_parts1.1")].concat() {
+        let bytes = fs::read(file).expect("a file");
+        assert_says(
+            &String::from_utf8_lossy(&bytes[..40]),
+            "age-encryption.org/v1",
+        );
+    }
+    for flags in [&[][..], &[next.1.as_str()]] {
+        assert_says(
+            &place.restore_file(flags).expect_err("no key fits"),
+            "give --identity",
+        );
+        assert_says(&errors(&place.run("verify", flags)), "give --identity");
+    }
+    assert!(place.run("verify", &[&ann.1]).status.success());
+    assert_eq!(keys(&mut place.restored(&[&bob.1]).await).await, "a b");
+
+    let endpoints = format!("--endpoints={}", source.address());
+    for (flags, reason) in [
+        (vec![], "is encrypted: give --encrypt-to"),
+        (
+            vec![ann.0.as_str(), &next.0],
+            "the recipients cannot be used",
+        ),
+        (vec!["--encrypt-to=ann"], "a recipient is a public key"),
+    ] {
+        let refused = place.run("run", &[&[endpoints.as_str()], &flags[..]].concat());
+        assert_says(&errors(&refused), reason);
+    }
+
+    // After a change of keys, the new one is enough for the newest state.
+    let recorder = place.recording(&source, &[&next.0]).await;
+    recorder.stores(&source, "c").await;
+    recorder.stop().await;
+    assert_says(
+        &place.restore_file(&[&next.1]).expect("restored"),
+        "Saved 3 keys",
+    );
+}
+
+#[tokio::test]
+async fn snapshots_and_pieces_are_compressed() {
+    let (place, source) = (Place::new(), Server::keystead().await);
+    let large = put("large", &"text ".repeat(200_000));
+    large.clone().send(source.channel()).await.expect("a put");
+    let recorder = place.recording(&source, &[]).await;
+    large.send(source.channel()).await.expect("a put");
+    recorder.stop().await;
+    assert_eq!(place.spans(), [(2, 3)]);
+    assert!(place.list()["size_bytes"].as_u64() < Some(200_000));
+    place.verify();
+}

@@ -1,0 +1,69 @@
+//! The lag tells what can be restored: a running recorder notices what vanishes, and cleans up after killed ones.
+
+use std::fs::{self, File};
+use std::time::{Duration, SystemTime};
+
+use keystead_tests::{Server, eventually};
+
+use super::{Place, assert_says};
+
+const STORAGE_ERRORS: &str = "errors_total{side=\"storage\"}";
+
+#[tokio::test]
+async fn a_recorder_reports_and_replaces_what_vanishes() {
+    // The parts of the paths that vanish: one piece, the snapshots, and everything.
+    for part in ["-rev2-", "/snapshots/", ""] {
+        let (place, source) = (Place::new(), Server::keystead().await);
+        let recorder = place.recording(&source, &[]).await;
+        for key in ["a", "b"] {
+            recorder.stores(&source, key).await;
+        }
+        place
+            .files(part)
+            .iter()
+            .for_each(|file| drop(fs::remove_file(file)));
+        recorder.reports(STORAGE_ERRORS, |it| it > 0.0).await;
+        recorder.reports("lag_seconds", |it| it < 2.0).await;
+        assert_says(&place.restore_file(&[]).expect(part), "Saved 2 keys");
+    }
+}
+
+#[tokio::test]
+async fn a_recorder_that_starts_without_its_cluster_shows_the_lag_of_what_is_stored() {
+    let (place, mut source) = (Place::new(), Server::keystead().await);
+    let recorder = place.recording(&source, &[]).await;
+    let revision = recorder.stores(&source, "a").await;
+    source.kill();
+    recorder.reports("lag_seconds", |it| it > 3.0).await;
+    drop(recorder);
+    let endpoints = source.address().to_string();
+    let recorder = place.record_at(&endpoints, &[]).await;
+    recorder
+        .reports("revision", |it| it == revision as f64)
+        .await;
+    assert!((3.0..f64::INFINITY).contains(&recorder.metric("lag_seconds").await));
+
+    let empty = Place::new();
+    let recorder = empty.record_at(&endpoints, &[]).await;
+    assert_eq!(recorder.metric("lag_seconds").await, f64::INFINITY);
+}
+
+#[tokio::test]
+async fn the_files_of_a_killed_recorder_are_removed() {
+    let (place, source) = (Place::new(), Server::keystead().await);
+    place.recording(&source, &[]).await.stop().await;
+    let copy = place.dir.path().join("keystead-scratch-killed/snapshot");
+    let draft = place.files("_parts1.1").remove(0).with_extension("2#1");
+    fs::create_dir(copy.with_file_name("")).expect("created");
+    for file in [&copy, &draft] {
+        let earlier = SystemTime::now() - Duration::from_secs(3600);
+        File::create(file)
+            .and_then(|it| it.set_modified(earlier))
+            .expect("written");
+    }
+    let _recorder = place
+        .recording(&source, &["--snapshot-interval=200ms"])
+        .await;
+    let is_clean = async || (!copy.exists() && !draft.exists()).then_some(());
+    eventually("their removal", is_clean).await;
+}

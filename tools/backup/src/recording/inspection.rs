@@ -1,0 +1,100 @@
+//! Keeps checking that a restore would give what the recorder has stored. The lag counts only while that holds.
+//!
+//! It lists names and reads no data, so it finds what is missing. Damage shows to `verify` and to the retention.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::Backup;
+use super::queue::{Coverage, Queue};
+use crate::error::Error;
+use crate::layout::{Chain, Folder, Head, folders};
+use crate::storage::Storage;
+use crate::time::Time;
+
+/// The least pause between two inspections. Each costs a bucket four requests, and one for each thousand pieces.
+const PAUSE_OF_DIRECTORY: Duration = Duration::from_secs(2);
+const PAUSE_OF_BUCKET: Duration = Duration::from_secs(10);
+/// The pause is this many times as long as the inspection has taken, up to the longest one.
+const PAUSE_FACTOR: u32 = 20;
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// Returns when a restore would not use the chain, so that it must be given up.
+pub(super) async fn watch(backup: &Backup, queue: &Queue) {
+    let shortest = match backup.storage.is_directory() {
+        true => PAUSE_OF_DIRECTORY,
+        false => PAUSE_OF_BUCKET,
+    };
+    let mut older = Vec::new();
+    queue.wait_until(|state| state.has_snapshot).await;
+    loop {
+        let began = Instant::now();
+        match inspect(backup, queue, &mut older).await {
+            Ok(Some(coverage)) => queue.set_coverage(Some(coverage)),
+            Ok(None) => return backup.metrics.set_unrestorable(),
+            Err(error) => {
+                queue.set_coverage(None);
+                backup.report("inspect the backup", &error);
+            }
+        }
+        let pause = (began.elapsed() * PAUSE_FACTOR).clamp(shortest, LONGEST_PAUSE);
+        let _ = timeout(pause, queue.new_snapshot.notified()).await;
+    }
+}
+
+/// `None` if the chain has no snapshot left, or if another recorder has begun a later one. `older` has the chains that are
+/// known to be earlier.
+async fn inspect(
+    backup: &Backup,
+    queue: &Queue,
+    older: &mut Vec<Folder>,
+) -> Result<Option<Coverage>, Error> {
+    let (storage, own) = (&backup.storage, queue.folder);
+    let mut others = folders(storage).await?;
+    older.retain(|it| others.contains(it));
+    others.retain(|it| *it != own && !older.contains(it));
+    for folder in others {
+        let chain = Chain::outline(storage, folder).await?;
+        if chain.rank() > (queue.label.generation, Time::default(), own.chain) {
+            tracing::info!(chain = %folder.chain, "another recorder has begun a later chain");
+            return Ok(None);
+        }
+        older.extend(chain.has_begun().then_some(folder));
+    }
+    let (head, known) = queue.read(|state| (state.stored.head, state.coverage));
+    let mut found = coverage(storage, own, head).await?;
+    let is_restorable = |it: Option<Coverage>| it.is_some_and(|it| it.snapshot.is_some());
+    if !is_restorable(found) {
+        // Another recorder's retention may have worked between two listings.
+        found = coverage(storage, own, head).await?;
+    }
+    if !is_restorable(found) {
+        if failpoint!(TrustVanishedBackup) {
+            return Ok(known);
+        }
+        backup.report(
+            "restore the newest state",
+            &Error::Vanished(own.to_string()),
+        );
+    }
+    Ok(found)
+}
+
+/// How the state at `head` would be restored. `None` if the chain has no complete snapshot.
+pub(super) async fn coverage(
+    storage: &Storage,
+    folder: Folder,
+    head: Head,
+) -> Result<Option<Coverage>, Error> {
+    let chain = Chain::leading_to(storage, folder, head).await?;
+    let run = chain.runs().pop().filter(|_| chain.has_snapshot());
+    Ok(run.map(|run| {
+        let last = run.snapshots.last();
+        let last = chain.snapshots.iter().find(|it| Some(&it.name) == last);
+        Coverage {
+            from: run.from.position,
+            snapshot: last.map(|it| (it.name.received, it.stored_at())),
+        }
+    }))
+}

@@ -1,0 +1,207 @@
+//! Opens a bucket of S3, Azure or Google Cloud Storage with the settings in the environment.
+
+use std::env;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::azure::{AzureConfigKey, MicrosoftAzure, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::path::Path as ObjectPath;
+use object_store::prefix::PrefixStore;
+use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
+
+use super::transport::Connector;
+use crate::error::Error;
+
+pub(super) const SCHEMES: [&str; 3] = ["s3", "az", "gs"];
+
+/// How often a failed request is repeated, before the caller sees the error.
+const RETRIES: usize = 3;
+/// The client repeats no request that has lasted longer. A slow transfer must not use that up.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+
+/// The servers' codes for errors that only another configuration ends. The client has no variants for them in listings.
+const REFUSALS: [&str; 9] = [
+    "NoSuchBucket",
+    "AccessDenied",
+    "InvalidAccessKeyId",
+    "SignatureDoesNotMatch",
+    "AuthenticationRequired",
+    "ContainerNotFound",
+    "AuthenticationFailed",
+    "AuthorizationFailure",
+    "AuthorizationPermissionMismatch",
+];
+
+pub(super) fn open(url: &str, instance_credentials: bool) -> Result<Arc<dyn ObjectStore>, Error> {
+    let invalid = || Error::Url(format!("{url:?}"));
+    let (scheme, rest) = url.split_once("://").ok_or_else(invalid)?;
+    let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+    let prefix = ObjectPath::parse(prefix).map_err(|_| invalid())?;
+    let is_name = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
+    if name.is_empty() || !name.chars().all(is_name) {
+        return Err(invalid());
+    }
+    let objects: Box<dyn ObjectStore> = match scheme {
+        "s3" => Box::new(s3(name, instance_credentials)?),
+        "az" => Box::new(azure(name, instance_credentials)?),
+        "gs" => Box::new(google(name, instance_credentials)?),
+        _ => return Err(invalid()),
+    };
+    Ok(Arc::new(PrefixStore::new(objects, prefix)))
+}
+
+/// Whether the server has refused the bucket or the credentials.
+pub(crate) fn is_refusal(error: &object_store::Error) -> bool {
+    let text = error.to_string();
+    REFUSALS.iter().any(|code| text.contains(code))
+}
+
+fn s3(bucket: &str, instance_credentials: bool) -> Result<AmazonS3, Error> {
+    use AmazonS3ConfigKey::*;
+    let mut settings = Settings::of("AWS_");
+    // The client reports half a key itself.
+    let sources: [&[_]; 5] = [
+        &[AccessKeyId],
+        &[SecretAccessKey],
+        &[WebIdentityTokenFile, RoleArn],
+        &[ContainerCredentialsRelativeUri],
+        &[ContainerCredentialsFullUri, ContainerAuthorizationTokenFile],
+    ];
+    if !settings.has_any(&sources) && !instance_credentials {
+        return Err(Error::NoCredentials {
+            service: "S3",
+            variables: "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        });
+    }
+    settings.check_endpoint(&[S3Endpoint, Endpoint], Client)?;
+    let builder = settings.apply(AmazonS3Builder::new(), AmazonS3Builder::with_config);
+    let builder = builder.with_http_connector(Connector::trusting("AWS_CA_BUNDLE")?);
+    Ok(builder
+        .with_bucket_name(bucket)
+        .with_retry(retry())
+        .build()?)
+}
+
+fn azure(container: &str, instance_credentials: bool) -> Result<MicrosoftAzure, Error> {
+    use AzureConfigKey::*;
+    let mut settings = Settings::of("AZURE_");
+    let sources: [&[_]; 5] = [
+        &[AccessKey],
+        &[SasKey],
+        &[Token],
+        &[ClientId, AuthorityId, ClientSecret],
+        &[ClientId, AuthorityId, FederatedTokenFile],
+    ];
+    if !settings.has_any(&sources) && !instance_credentials {
+        return Err(Error::NoCredentials {
+            service: "Azure",
+            variables: "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
+        });
+    }
+    settings.check_endpoint(&[Endpoint], Client)?;
+    let builder = MicrosoftAzureBuilder::new().with_http_connector(Connector::default());
+    let builder = settings.apply(builder, MicrosoftAzureBuilder::with_config);
+    Ok(builder
+        .with_container_name(container)
+        .with_retry(retry())
+        .build()?)
+}
+
+fn google(bucket: &str, instance_credentials: bool) -> Result<GoogleCloudStorage, Error> {
+    use GoogleConfigKey::*;
+    let mut settings = Settings::of("GOOGLE_");
+    let sources: [&[_]; 4] = [
+        &[ApplicationCredentials],
+        &[ServiceAccount],
+        &[ServiceAccountKey],
+        &[BearerToken],
+    ];
+    if !settings.has_any(&sources) && !instance_credentials {
+        return Err(Error::NoCredentials {
+            service: "Google Cloud Storage",
+            variables: "GOOGLE_APPLICATION_CREDENTIALS",
+        });
+    }
+    settings.check_endpoint(&[BaseUrl], Client)?;
+    let builder = GoogleCloudStorageBuilder::new().with_http_connector(Connector::default());
+    let builder = settings.apply(builder, GoogleCloudStorageBuilder::with_config);
+    Ok(builder
+        .with_bucket_name(bucket)
+        .with_retry(retry())
+        .build()?)
+}
+
+fn retry() -> RetryConfig {
+    RetryConfig {
+        max_retries: RETRIES,
+        retry_timeout: RETRY_TIMEOUT,
+        ..RetryConfig::default()
+    }
+}
+
+/// The variables that a client knows. Unlike the client's own reader, this ignores empty ones, as AWS's tools do.
+struct Settings<Key>(Vec<Setting<Key>>);
+
+struct Setting<Key> {
+    variable: String,
+    key: Key,
+    value: String,
+}
+
+impl<Key: FromStr + PartialEq> Settings<Key> {
+    fn of(prefix: &str) -> Self {
+        let settings = env::vars_os().filter_map(|(variable, value)| {
+            let variable = variable.to_str().filter(|it| it.starts_with(prefix))?;
+            Some(Setting {
+                variable: variable.to_owned(),
+                key: variable.to_ascii_lowercase().parse().ok()?,
+                value: value.into_string().ok().filter(|it| !it.is_empty())?,
+            })
+        });
+        Settings(settings.collect())
+    }
+
+    fn get(&self, key: &Key) -> Option<&Setting<Key>> {
+        self.0.iter().rfind(|setting| setting.key == *key)
+    }
+
+    /// Whether one of the sets of keys is complete.
+    fn has_any(&self, sets: &[&[Key]]) -> bool {
+        let is_complete = |keys: &&[Key]| keys.iter().all(|key| self.get(key).is_some());
+        sets.iter().any(is_complete)
+    }
+
+    /// Allows plain HTTP if the first of `keys` that is set asks for it. An invalid URL would make the client panic.
+    fn check_endpoint(
+        &mut self,
+        keys: &[Key],
+        client: fn(ClientConfigKey) -> Key,
+    ) -> Result<(), Error> {
+        let Some(endpoint) = keys.iter().find_map(|key| self.get(key)) else {
+            return Ok(());
+        };
+        let (variable, value) = (endpoint.variable.clone(), &endpoint.value);
+        let uri = value.parse::<hyper::Uri>().ok();
+        match uri.as_ref().and_then(hyper::Uri::scheme_str) {
+            Some("https") => {}
+            Some("http") => self.0.push(Setting {
+                variable,
+                key: client(ClientConfigKey::AllowHttp),
+                value: true.to_string(),
+            }),
+            _ => {
+                let reason = format!("{value:?} is not a URL that begins with http:// or https://");
+                return Err(Error::Setting { variable, reason });
+            }
+        }
+        Ok(())
+    }
+
+    fn apply<Builder>(self, builder: Builder, set: fn(Builder, Key, String) -> Builder) -> Builder {
+        let settings = self.0.into_iter();
+        settings.fold(builder, |builder, it| set(builder, it.key, it.value))
+    }
+}
