@@ -35,6 +35,8 @@ pub struct Report {
     pub problem: Option<String>,
     /// Whether the source was a primary when it was last asked.
     pub source_is_primary: bool,
+    /// The client URLs of another standby to which the source has handed over.
+    pub other_successor: Option<String>,
     /// The old source of a promoted cluster, if it accepts writes too.
     pub rival: Option<Rival>,
 }

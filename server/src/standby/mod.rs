@@ -250,16 +250,22 @@ impl Standby {
         propose(&member, term, &follow).await
     }
 
-    /// Checks that the store has no revision that the source's timeline lacks. Passes if either has no timeline.
+    /// Checks that the store has no revision that the source's timeline lacks. Passes if that cannot be told.
     ///
     /// # Errors
     /// [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`].
     pub fn check_timeline(&self, source: Option<&Timeline>) -> Result<(), StandbyError> {
-        let own = self.reader.timeline().filter(|_| !self.reader.is_empty());
-        let Some((own, source)) = own.as_ref().zip(source) else {
+        let Some(source) = source.filter(|_| !self.reader.is_empty()) else {
             return Ok(());
         };
-        match timeline::shared_revision(own, source) {
+        let is_of_etcd = self.place().cursor.is_some_and(|it| it.by_revision);
+        let shared = match (self.reader.timeline(), source.ancestors.last()) {
+            (Some(own), _) => timeline::shared_revision(&own, source),
+            // The source has taken over from etcd too.
+            (None, Some(etcd)) if is_of_etcd && etcd.id == 0 => Some(etcd.last_revision),
+            (None, _) => return Ok(()),
+        };
+        match shared {
             Some(shared) if shared >= self.reader.store().current() => Ok(()),
             Some(shared) => Err(StandbyError::Contradicts(shared + 1)),
             None => Err(StandbyError::Unrelated),

@@ -80,6 +80,28 @@ async fn a_standby_remembers_that_its_source_has_lost_data_until_an_operator_dec
 }
 
 #[tokio::test]
+async fn a_standby_of_etcd_keeps_the_writes_that_its_forced_sibling_lacks() {
+    let Some(mut etcd) = Site::primary(Kind::Etcd, 1, &[]).await else {
+        return;
+    };
+    let (client, mut behind, mut ahead) =
+        (etcd.client(), etcd.standby(1).await, etcd.standby(1).await);
+    behind.reached(put(&client, "k", "v").await).await;
+    behind.kill();
+    let kept = put(&client, "precious", "v").await;
+    ahead.reached(kept).await;
+    etcd.kill();
+    behind.launch();
+    behind
+        .succeed(0, &["promote", "--force", "--bump-revision=0"])
+        .await;
+    put(&behind.client(), "k", "w").await;
+    compact(&behind, put(&behind.client(), "k", "x").await).await;
+    ahead.follow(&behind.endpoints());
+    assert_eq!(ahead.reports("keeps its data").await["revision"], kept);
+}
+
+#[tokio::test]
 async fn equal_data_are_promoted_after_bumps_and_a_compaction_at_the_last_revision() {
     let Some(mut etcd) = Site::primary(Kind::Etcd, 1, &[]).await else {
         return;

@@ -156,6 +156,26 @@ async fn two_primaries_are_told_and_only_one_passes_the_health_check() {
 }
 
 #[tokio::test]
+async fn a_second_standby_that_is_forced_is_told_of_the_first() {
+    let source = Site::keystead(1).await;
+    let revision = put(&source.client(), "k", "v").await;
+    let (first, second) = (source.standby(1).await, source.standby(1).await);
+    first.reached(revision).await;
+    second.reached(revision).await;
+    first.succeed(0, &["promote"]).await;
+    second.reports(first.endpoint(0)).await;
+    let forced = second.succeed(0, &["promote", "--force"]).await;
+    assert!(
+        forced["warnings"].to_string().contains("two primaries"),
+        "{forced}"
+    );
+    assert_eq!(
+        first.reports(second.endpoint(0)).await["two_primaries"],
+        true
+    );
+}
+
+#[tokio::test]
 async fn an_old_primary_keeps_the_writes_that_its_successor_lacks() {
     let mut old = Site::keystead(1).await;
     let new = old.standby(1).await;

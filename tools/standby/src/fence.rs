@@ -24,6 +24,9 @@ pub(crate) async fn raise(source: &Source, promotion: u64) -> Result<(), Problem
     let own = claim(promotion);
     alarm(source, AlarmAction::Activate, own).await?;
     let raised = raised(source).await?;
+    if !raised.contains(&own) {
+        return Err(Problem::EtcdDisarmed);
+    }
     if raised.iter().any(|id| ![own, FENCE].contains(id)) {
         return Err(Problem::EtcdClaimed);
     }
@@ -38,9 +41,7 @@ pub(crate) async fn stands(source: &Source, promotion: u64) -> Result<bool, Prob
 /// Withdraws the claim of this promotion. That of another one keeps etcd stopped.
 pub(crate) async fn lower(source: &Source, promotion: u64) -> Result<(), Problem> {
     let (own, raised) = (claim(promotion), raised(source).await?);
-    if !raised.contains(&own) {
-        return Ok(());
-    }
+    // After `alarm disarm`, the second alarm may have arrived without the claim.
     if raised.iter().all(|id| [own, FENCE].contains(id)) {
         alarm(source, AlarmAction::Deactivate, FENCE).await?;
     }
@@ -66,5 +67,9 @@ async fn alarm(
         alarm: AlarmType::Corrupt.into(),
     };
     let path = "/etcdserverpb.Maintenance/Alarm";
-    source.call(path, request).await
+    match action {
+        // A repetition could stop etcd again after an operator has disarmed it.
+        AlarmAction::Activate => source.call_once(path, request).await,
+        AlarmAction::Get | AlarmAction::Deactivate => source.call(path, request).await,
+    }
 }

@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use keystead_client::Kind;
+use keystead_client::{Kind, Outcome};
 use keystead_proto::internal::{Promotion, Role, Stage};
 use keystead_server::standby::HandedOver;
 use keystead_state::Conflict;
@@ -24,6 +24,8 @@ const CLOSE: Duration = Duration::from_secs(1);
 const STEP_LIMIT: Duration = Duration::from_secs(60);
 /// How often to look at the state of a stopped etcd.
 const ETCD_INTERVAL: Duration = Duration::from_millis(25);
+/// The pause before Keystead is asked again to stop, as after a change of its leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 const NO_SUCCESSOR: &str = "the source runs an older release, which does not record who has taken over; promote no other \
                             standby of it";
@@ -181,7 +183,15 @@ async fn catch_up(member: &Member, is_etcd: bool) -> Result<(), Problem> {
 /// Returns a warning if the source is too old to record its successor.
 async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option<String>, Problem> {
     let source = &member.source;
-    let begun = source.tell(promotion, Stage::Begun).await?;
+    let begun = loop {
+        member.check_history(false).await?;
+        match source.tell(promotion, Stage::Begun).await {
+            Err(Problem::Unreachable(error)) if error.outcome == Outcome::Unknown => {
+                sleep(RETRY_PAUSE).await
+            }
+            begun => break begun?,
+        }
+    };
     let (position, revision) = match begun {
         Some(last) => (last.position, last.revision),
         None => source
@@ -196,6 +206,8 @@ async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option
     })
     .await;
     if begun.is_some() {
+        // The position means nothing in the log of another history.
+        member.check_history(false).await?;
         let committed = source.tell(promotion, Stage::Committed).await?;
         return committed.map(|_| None).ok_or(Conflict::Ended.into());
     }

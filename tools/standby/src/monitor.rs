@@ -34,8 +34,12 @@ async fn keep_asking(member: &Member, ask: impl AsyncFn(&Member) -> Option<Probl
 fn note(member: &Member, problem: Option<&Problem>) {
     let mut progress = member.progress.lock();
     progress.source.set(problem);
+    progress.other_successor = match problem {
+        Some(Problem::HandedOver(urls)) => Some(urls.clone()),
+        _ => None,
+    };
     progress.rival = match problem {
-        Some(Problem::TwoPrimaries) => Some(Rival::Older),
+        Some(Problem::TwoPrimaries | Problem::Sibling(_)) => Some(Rival::Older),
         Some(Problem::Overruled) => Some(Rival::Newer),
         _ => None,
     };
@@ -97,10 +101,14 @@ async fn ask_old_source(member: &Member) -> Option<Problem> {
         Role::Demoted if status.is_etcd => Some(Problem::EtcdRuns),
         role if is_newer => (role == Role::Primary).then_some(Problem::Overruled),
         role => {
-            if let Some(own) = own.filter(|_| !status.is_etcd) {
-                announce(member, &status, &own).await;
+            let own = own.filter(|_| !status.is_etcd);
+            if let Some(own) = &own {
+                announce(member, &status, own).await;
             }
-            (role == Role::Primary).then_some(Problem::TwoPrimaries)
+            match role {
+                Role::Primary => Some(Problem::TwoPrimaries),
+                _ => sibling(&status, &own?),
+            }
         }
     }
 }
@@ -110,6 +118,13 @@ fn is_newer(status: &Status, own: u64) -> bool {
     let other = status.timeline.as_ref();
     other.is_some_and(|it| timeline::continues(it, own))
         || status.stage_of(own) == Some(Stage::Aborted)
+}
+
+/// Two standbys know each other only through their source.
+fn sibling(status: &Status, own: &Timeline) -> Option<Problem> {
+    let other = status.other_successor(own.id)?;
+    let is_rival = other.stage() == Stage::Forced && !timeline::continues(own, other.id);
+    is_rival.then(|| Problem::Sibling(other.client_urls.join(",")))
 }
 
 /// Tells the old source that this cluster has taken over. It then fails its health check, and hands over to no other.

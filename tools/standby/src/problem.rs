@@ -68,6 +68,11 @@ pub(crate) enum Problem {
     )]
     Overruled,
     #[error(
+        "the cluster at {0} has taken over from the old source too, so there are two primaries if it still runs; stop one \
+         of them, and the old source"
+    )]
+    Sibling(String),
+    #[error(
         "the data here differ from the source's at revision {0}; compare the source's members with `keystead endpoint \
          hashkv --cluster`, then start the standby with empty data directories"
     )]

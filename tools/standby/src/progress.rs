@@ -21,6 +21,7 @@ pub(crate) struct Progress {
     caught_up_at: Option<Instant>,
     began: Instant,
     pub(crate) source_is_primary: bool,
+    pub(crate) other_successor: Option<String>,
     pub(crate) rival: Option<Rival>,
     /// What is wrong with the source.
     pub(crate) source: Finding,
@@ -40,6 +41,7 @@ impl Progress {
             caught_up_at: None,
             began: now,
             source_is_primary: false,
+            other_successor: None,
             rival: None,
             source: Finding::default(),
             feed: Finding::default(),
@@ -87,6 +89,7 @@ impl Progress {
             lag: self.caught_up_at.map(|_| behind),
             problem: known.cloned().or(stalled),
             source_is_primary: self.source_is_primary,
+            other_successor: self.other_successor.clone(),
             rival: self.rival,
         }
     }

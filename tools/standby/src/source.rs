@@ -107,7 +107,7 @@ impl Source {
     /// Stops the writes of a Keystead that cannot record its successor.
     pub(crate) async fn demote(&self) -> Result<DemoteResponse, Problem> {
         let path = "/keystead.replication.Replication/Demote";
-        self.call(path, DemoteRequest {}).await
+        self.call_once(path, DemoteRequest {}).await
     }
 
     /// Tells Keystead how far a promotion has come. `None` if it has a member that is too old for that.
@@ -121,7 +121,13 @@ impl Source {
             ..promotion.clone()
         });
         let path = "/keystead.replication.Replication/HandOver";
-        match self.call(path, HandOverRequest { promotion }).await {
+        let request = HandOverRequest { promotion };
+        let answer = match stage {
+            // A repetition could reach another cluster.
+            Stage::Begun => self.call_once(path, request).await,
+            _ => self.call(path, request).await,
+        };
+        match answer {
             Err(Problem::Unreachable(error)) if error.kind == Kind::Unimplemented => Ok(None),
             answer => answer.map(Some),
         }
@@ -135,6 +141,16 @@ impl Source {
             ..Range::new(KeyRange::key("\0"))
         };
         self.client.range(range).await
+    }
+
+    /// Makes a call that is applied at most once.
+    pub(crate) async fn call_once<A: Message + Default>(
+        &self,
+        path: &'static str,
+        request: impl Message,
+    ) -> Result<A, Problem> {
+        let (relay, request) = (Relay::new(&self.client, None), request.encode_to_vec());
+        Ok(A::decode(relay.write(path, &request).await?)?)
     }
 
     /// Makes a call that is safe to repeat.

@@ -121,6 +121,11 @@ async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, 
 
 fn two_primaries(member: &LocalMember) -> String {
     let standing = member.standing();
+    if let Some(urls) = standing.report.other_successor {
+        return format!(
+            "the source has handed over to the cluster at {urls}; if that still runs, there are two primaries now"
+        );
+    }
     match standing.report.source_is_primary || standing.two_primaries {
         true => SOURCE_RUNS.to_owned(),
         false => SOURCE_MAY_RUN.to_owned(),
