@@ -72,7 +72,8 @@ def chosen_runs(options: argparse.Namespace) -> list[Run]:
         print(f"roles: the first seed is {first}", flush=True)
         search = partial(schedules.search, length=options.length, has_etcd=HAS_ETCD)
         return [Run(f"seed {seed}", partial(search, seed=seed), seed) for seed in range(first, first + options.seeds)]
-    runs = [Run(f"the schedule '{name}'", fixed(schedule)) for name, schedule in schedules.FIXED.items()]
+    fixed_schedules = [(name, schedule) for name, schedule in schedules.FIXED.items() if HAS_ETCD or "etcd" not in name]
+    runs = [Run(f"the schedule '{name}'", fixed(schedule)) for name, schedule in fixed_schedules]
     planted = schedules.PLANTED.items()
     return runs + [Run(f"the planted bug {bug}", fixed(schedule), planted=bug) for bug, (_, schedule) in planted]
 

@@ -17,6 +17,12 @@ FIXED = {
         promote b, until b healthy, promote c, until c ROLE STANDBY,
         point c b, until c current, force c, check, until b SUPERSEDED
     """,
+    "hand-over from etcd": """
+        found a etcd, follow b a, follow c a, until b current,
+        promote b after stop, until a ALARM, undo a, cut b, heal b, pause 2, abort b, until b current,
+        promote b before commit, undo a, heal b, until a ALARM, abort b, until a healthy, until b current,
+        cut b, until c current, force b 0, pause 2, compact b, point c b, check
+    """,
     "whole state": """
         found a, follow b a, follow c a, until b current, until c current,
         strand c, until c ROLE LOADING, force c,
@@ -107,7 +113,7 @@ def options(steps: Steps, chance: random.Random) -> Iterator[tuple[float, str]]:
             rival = next(it for it in world.clusters if it not in (one, source))
             meddlings = [f"restart {one}", f"cut {one}", f"abort {one}", f"force {one}"]
             if source.runs:
-                meddlings += [f"restart {source}", f"undo {source}", f"undo {source}"]
+                meddlings += [f"restart {source}", f"undo {source}", f"undo {source}, cut {one}"]
             if rival.runs and not rival.is_etcd:
                 meddlings += [f"promote {rival}", f"promote {rival} {chance.choice(TRAPS)}"]
             meddling = ", ".join(chance.sample(meddlings, chance.randint(1, 3)))
