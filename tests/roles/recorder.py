@@ -52,7 +52,7 @@ class Recorder:
 
     def empty(self) -> None:
         for entry in self.place.glob("*"):
-            shutil.rmtree(entry, ignore_errors=True) if entry.is_dir() else entry.unlink(missing_ok=True)
+            shutil.rmtree(entry, ignore_errors=True)
         self._oldest = []
 
     def lag_secs(self) -> float:

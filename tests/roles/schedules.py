@@ -24,9 +24,8 @@ FIXED = {
         cut b, until c current, force b 0, pause 2, compact b, point c b, check
     """,
     "whole state": """
-        found a, follow b a, follow c a, until b current, until c current,
-        strand c, until c ROLE LOADING, force c,
-        found a, check, cut b, restart b, check, force b
+        found a etcd, follow b a, until b current, strand b, until b ROLE LOADING, force b, kill b,
+        found a, follow c a, until c current, found a, check, cut c, restart c, check, force c
     """,
     "backup": """
         found a etcd, follow b a, backup start, until b current, until recorder current,
@@ -43,7 +42,7 @@ PLANTED = {
         promote c before stop, promote b, until b healthy, heal c, until bug hit, promote c, until c healthy""",
     ),
     "forget_lost_source": (WHOLE_STATE, "found a, follow b a, until b current, found a, check"),
-    "promote_half_loaded": (WHOLE_STATE, "found a, follow b a, until b current, strand b, force b"),
+    "promote_half_loaded": (WHOLE_STATE, "found a etcd, follow b a, until b current, strand b, force b"),
     "trust_vanished_backup": (NO_LAG, "found a, backup start, until recorder current, backup empty, check"),
 }
 

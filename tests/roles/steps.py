@@ -187,7 +187,7 @@ class Steps:
         self.world.machine.set_clock(str(program), offset)
 
     def compact(self, cluster: Cluster) -> None:
-        cluster.call("kv/compaction", revision=cluster.header().get("revision"))
+        cluster.call("kv/compaction", revision=cluster.header().get("revision"), physical=True)
         # Without timelines, a compaction hides a loss from a standby that has not seen it yet.
         for other in self.world.clusters if cluster.is_etcd else []:
             if self.world.lacks(cluster, other) and not other.status().get("held"):
@@ -203,12 +203,14 @@ class Steps:
             if number % 4 == 0:
                 self.world.look()
         self.compact(source)
-        self.restart(source)
+        # Keystead keeps its log for a standby that it has seen.
+        if not source.is_etcd:
+            self.restart(source)
         cluster.kill()
         quota_bytes, cluster.quota_bytes = cluster.quota_bytes, TIGHT_QUOTA_BYTES
         cluster.link.heal()
         cluster.start()
-        self.world.wait(lambda: cluster.status()["problem"], PATIENCE_SECS)
+        self.world.wait(lambda: "NOSPACE" in str(cluster.status()["problem"]), PATIENCE_SECS)
         cluster.link.cut()
         cluster.quota_bytes = quota_bytes
         self.restart(cluster)
