@@ -5,14 +5,15 @@ use keystead_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use keystead_tests::{Kind, Server, Unary, eventually, post};
 use tonic::{Code, Status};
 
-use super::{VALUE_BYTES, fill, key, metric};
+use super::{MB, VALUE_BYTES, fill, key, metric};
 use crate::conformance::requests::{delete_range, everything, op, put, range, txn};
 
-/// Their values take 8 MB, and an answer may take 4 MiB.
+/// Their values take 8 MB, and an answer may take 4 MiB of the smallest budget.
 const KEYS: usize = 80;
 
-async fn member() -> Server {
-    let server = Server::start(Kind::Keystead, &["--memory-budget-bytes=16777216"], &[]).await;
+async fn member(budget_mb: u64) -> Server {
+    let flag = format!("--memory-budget-bytes={}", budget_mb * MB);
+    let server = Server::start(Kind::Keystead, &[&flag], &[]).await;
     let server = server.expect("only etcd may be missing");
     fill(&server, KEYS).await;
     server
@@ -37,7 +38,7 @@ async fn assert_all_memory_returns(server: &Server) {
 
 #[tokio::test]
 async fn a_call_whose_answer_can_never_fit_is_refused_and_changes_nothing() {
-    let server = member().await;
+    let server = member(16).await;
     let deletion = DeleteRangeRequest {
         prev_kv: true,
         ..delete_range("k", "l")
@@ -67,7 +68,7 @@ async fn a_call_whose_answer_can_never_fit_is_refused_and_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_together_exceed_the_budget_take_turns() {
-    let server = member().await;
+    let server = member(16).await;
     let page = async |_| {
         let page = range(&key(0), &key(30)).send(server.channel()).await;
         assert_eq!(page.expect("it waits for its turn").kvs.len(), 30);
@@ -97,4 +98,17 @@ async fn calls_that_together_exceed_the_budget_take_turns() {
         deletion
     );
     assert_all_memory_returns(&server).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn json_that_is_not_read_stays_counted_and_gives_way() {
+    let server = member(128).await;
+    let all = r#"{"key":"AA==","range_end":"AA=="}"#;
+    let _unread = post(server.address(), "/v3/kv/range", all).await;
+    let used = metric(&server, r#"keystead_memory_used_bytes{part="answers"}"#).await;
+    assert!(used as usize > KEYS * VALUE_BYTES, "{used} bytes");
+    let next = post(server.address(), "/v3/kv/range", all).await;
+    assert!(next.text().await.len() > KEYS * VALUE_BYTES);
+    let stalled = r#"keystead_memory_stalled_clients_total{part="answers"}"#;
+    assert_eq!(metric(&server, stalled).await, 1);
 }

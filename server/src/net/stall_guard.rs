@@ -90,7 +90,6 @@ impl AsyncWrite for StallGuard {
         self.count(written)
     }
 
-    /// Without it, hyper would copy each answer into a buffer that the budget does not count.
     fn is_write_vectored(&self) -> bool {
         self.socket.is_write_vectored()
     }

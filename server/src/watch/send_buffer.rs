@@ -104,8 +104,10 @@ impl<H: History> Core<H> {
             if count > 0 && size >= message_bytes {
                 break;
             }
-            let sizes = self.measure(revision, prev_kv, source);
-            let Some(bytes) = sizes.sum::<Option<usize>>().filter(|it| *it < shared_bytes) else {
+            // It stops early, because each watcher of a large revision comes here.
+            let add =
+                |sum: usize, size: Option<usize>| Some(sum + size?).filter(|it| *it < shared_bytes);
+            let Some(bytes) = self.measure(revision, prev_kv, source).try_fold(0, add) else {
                 break;
             };
             size += bytes;
