@@ -113,6 +113,7 @@ mod tests {
             (&["--auto-compaction-mode=never"], "auto-compaction-mode"),
             (&["--reported-version=latest"], "--reported-version"),
             (&["--unflushed-limit-bytes=1000"], "--unflushed-limit-bytes"),
+            (&["--memory-budget-bytes=1000"], "--memory-budget-bytes"),
             (
                 &["--compact-hash-check-time=0s"],
                 "--compact-hash-check-time must be >0",

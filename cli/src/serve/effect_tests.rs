@@ -50,7 +50,7 @@ fn other_value(flag: &Flag) -> String {
         ("reported-version", _) => "3.5.7",
         ("tls-max-version", _) => "TLS1.2",
         ("tls-min-version", _) => "TLS1.3",
-        ("unflushed-limit-bytes", _) => "77777777",
+        ("unflushed-limit-bytes" | "memory-budget-bytes", _) => "77777777",
         ("cors", _) | (_, Kind::Urls) => "http://127.0.0.1:7",
         (_, Kind::Switch) if value::switch(&flag.default_text()) == Ok(true) => "false",
         (_, Kind::Switch | Kind::Ignored) => "true",
