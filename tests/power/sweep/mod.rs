@@ -139,6 +139,10 @@ async fn a_failed_installation_of_a_snapshot_loses_no_data() {
         assert!(installed(follower) > before, "it needed no snapshot");
     })
     .await;
+    // At the revision of a compaction, the members that ran it answer with the hash from before it.
+    disarm(&cluster.channel(FOLLOWER)).await;
+    let written = put("last", "").send(cluster.channel(FOLLOWER)).await;
+    written.expect("a write");
     cluster.assert_equal().await;
 }
 
