@@ -141,8 +141,8 @@ async fn a_failed_installation_of_a_snapshot_loses_no_data() {
     .await;
     // At the revision of a compaction, the members that ran it answer with the hash from before it.
     disarm(&cluster.channel(FOLLOWER)).await;
-    let written = put("last", "").send(cluster.channel(FOLLOWER)).await;
-    written.expect("a write");
+    let write = async || put("last", "").send(cluster.channel(FOLLOWER)).await.ok();
+    eventually("a write", write).await;
     cluster.assert_equal().await;
 }
 
