@@ -30,7 +30,8 @@ FIXED = {
     "backup": """
         found a etcd, follow b a, backup start, until b current, until recorder current,
         clock recorder +30d, promote b, until b healthy, until recorder current, check,
-        clock recorder +0, backup empty, check, until recorder current, check, restore c backup
+        clock recorder +0, backup empty, check, until recorder current, check,
+        backup kill, restore a backup, check
     """,
 }
 
@@ -39,7 +40,7 @@ PLANTED = {
     "hand_over_twice": (
         ONE_PRIMARY,
         """found a, follow b a, follow c a, until b current, until c current,
-        promote c before stop, promote b, until b healthy, heal c, until bug hit, promote c, until c healthy""",
+        promote c before stop, promote b, until b healthy, cut b, heal c, until bug hit, promote c, until c healthy""",
     ),
     "forget_lost_source": (WHOLE_STATE, "found a, follow b a, until b current, found a, check"),
     "promote_half_loaded": (WHOLE_STATE, "found a etcd, follow b a, until b current, strand b, force b"),

@@ -170,7 +170,7 @@ class World:
     def _hidden_rival(self, cluster: Cluster) -> str | None:
         """A promoted cluster that reaches its old source must raise an alert, and only one of them may look healthy."""
         source, status = self.reachable_source(cluster), cluster.status()
-        if not source or status["role"] != "primary" or not (status["timeline"] or {}).get("parent"):
+        if not source or status["role"] != "primary" or (status["timeline"] or {}).get("branch_revision") is None:
             return None
         healths = {cluster.health(), source.health()}
         if not healths <= {"healthy", "SUPERSEDED"}:
