@@ -140,5 +140,9 @@ async fn announce(member: &Member, status: &Status, own: &Timeline) {
         ..Promotion::default()
     };
     // If this fails, the next round tries again.
-    member.source.tell(&promotion, Stage::Forced).await.ok();
+    let told = member.source.tell(&promotion, Stage::Forced).await;
+    if matches!(told, Err(Problem::Declined(_))) && status.timeline.is_none() {
+        // It may be restored from this cluster's backup. Its timeline shows that only after its first feed.
+        member.source.end_of_log().await.ok();
+    }
 }
