@@ -23,6 +23,10 @@ FIXED = {
         promote b before commit, undo a, heal b, until a ALARM, abort b, until a healthy, until b current,
         cut b, until c current, force b 0, pause 2, compact b, point c b, check
     """,
+    "second move from etcd": """
+        found a etcd, follow b a, follow c a, until b current, until c current,
+        promote b, point c b, until c current, promote c, until c healthy
+    """,
     "whole state": """
         found a etcd, follow b a, until b current, strand b, until b ROLE LOADING, force b, kill b,
         found a, follow c a, until c current, found a, check, cut c, restart c, check, force c

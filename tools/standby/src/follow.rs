@@ -113,6 +113,10 @@ impl<'a> Leader<'a> {
                 Err(FeedError::NeedsSnapshot(why)) => return Ok(why.to_string()),
                 Err(error) => {
                     progress.lock().feed.set(Some(&error.into()));
+                    // The feed of an etcd would also read a Keystead that has replaced it, but a promotion needs its log.
+                    if is_etcd && !self.member.check_source().await?.is_etcd {
+                        return Err(StandbyError::Moved.into());
+                    }
                     continue;
                 }
             };
