@@ -8,7 +8,7 @@ use keystead_tests::{Server, keystead, output_of};
 
 #[tokio::test]
 async fn the_directories_of_earlier_releases_open_whole_below_member() {
-    for commit in ["7da7f94", "2611bff"] {
+    for commit in ["7da7f94", "2611bff", "c6b9220"] {
         let archive = format!("upgrade/directories/{commit}.tar.gz");
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(archive);
         let recorded = tempfile::tempdir().expect("a directory");
@@ -23,7 +23,7 @@ async fn the_directories_of_earlier_releases_open_whole_below_member() {
 
         let data = recorded.path().join("data");
         let mut server = Server::keystead_at(&data, &[]);
-        for _ in ["the start that moves the files", "the next one"] {
+        for _ in ["the start that may move the files", "the next one"] {
             server.restart().await;
             let endpoint = format!("--endpoints={}", server.address());
             let ask = |command: &str| {
