@@ -45,10 +45,12 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::Unknown,            "",                                 row(Kind::Internal, Unknown)),
     (Code::ResourceExhausted,  "too many requests",                row(Kind::TooManyRequests, NotApplied).retryable()),
     (Code::ResourceExhausted,  "database space exceeded",          row(Kind::NoSpace, Unknown)),
+    (Code::ResourceExhausted,  "the answer would be",              row(Kind::TooLarge, NotApplied)),
     // A proxy also says this of a response, after the write was applied. See `Failure::RequestTooLarge`.
     (Code::ResourceExhausted,  "message larger than max",          row(Kind::TooLarge, Unknown)),
     (Code::ResourceExhausted,  "",                                 row(Kind::TooManyRequests, Unknown)),
     (Code::InvalidArgument,    "request is too large",             row(Kind::TooLarge, NotApplied)),
+    (Code::InvalidArgument,    "do not fit in the member",         row(Kind::TooLarge, NotApplied)),
     (Code::InvalidArgument,    "revision of auth store is old",    row(Kind::Unauthenticated, NotApplied).stale_token()),
     (Code::InvalidArgument,    "user name is empty",               row(Kind::Unauthenticated, NotApplied).stale_token()),
     (Code::InvalidArgument,    "authentication failed",            row(Kind::Unauthenticated, NotApplied)),

@@ -4,6 +4,7 @@
 
 mod auth;
 mod balanced_channel;
+mod budget;
 mod cache;
 mod deadline;
 mod election;

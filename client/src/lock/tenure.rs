@@ -158,7 +158,7 @@ async fn watch_once(
         state_first: true,
         ..Watch::new(KeyRange::key(key.clone()))
     };
-    let watcher = client.watch(state_and_changes).await?;
+    let watcher = client.watch_as_holder(state_and_changes).await?;
     while let Some(notice) = watcher.next().await? {
         let change = match notice {
             Notice::Reset { cause, kvs, .. } => match (kvs.first(), cause) {

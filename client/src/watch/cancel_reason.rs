@@ -43,6 +43,7 @@ pub(super) fn is_transient(error: &Error) -> bool {
                 | Kind::Unauthenticated
                 | Kind::PermissionDenied
                 | Kind::InvalidArgument
+                | Kind::TooLarge
                 | Kind::Unimplemented
         )
 }

@@ -76,6 +76,11 @@ impl Client {
         self.watch_on(handle, watch).await
     }
 
+    /// Like `watch`, on the stream that only the holders of locks use.
+    pub(crate) async fn watch_as_holder(&self, watch: Watch) -> Result<Watcher> {
+        self.watch_on(self.watches().of_holders(), watch).await
+    }
+
     async fn watch_on(&self, handle: Arc<StreamHandle>, watch: Watch) -> Result<Watcher> {
         watch.check()?;
         let options = self.call_options();

@@ -35,8 +35,10 @@ const UNPAID_BYTES: usize = 512 << 10;
 /// What the first round for a stuck watcher may read: a request of the default size.
 const FIRST_PAID_BYTES: usize = 2 << 20;
 
-const TOO_LARGE: &str = "etcdserver: the previous values of one revision do not fit in the member's memory; read the keys \
-    again and watch from there, or watch without previous values, or raise --memory-budget-bytes";
+/// In the form of etcd's refusals. Clients take any other reason for an interruption, and would open their whole stream again.
+const TOO_LARGE: &str = "rpc error: code = InvalidArgument desc = etcdserver: the previous values of one revision do not fit \
+    in the member's memory; read the keys again and watch from there, or watch without previous values, or raise \
+    --memory-budget-bytes";
 
 impl<H: History> Core<H> {
     /// Runs one round for a stream. Pending while the round waits for the disk or for memory.

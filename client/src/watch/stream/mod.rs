@@ -37,6 +37,8 @@ pub(super) struct HealthTimeouts {
 pub(crate) struct StreamHandles {
     leader_required: Arc<StreamHandle>,
     leader_optional: Arc<StreamHandle>,
+    /// For the keys of lock holders, whose events must not wait behind the program's own watches or fail with them.
+    holders: Arc<StreamHandle>,
     dedicated: Mutex<Vec<Weak<StreamHandle>>>,
 }
 
@@ -56,6 +58,7 @@ impl StreamHandles {
         StreamHandles {
             leader_required: handle(true),
             leader_optional: handle(false),
+            holders: handle(true),
             dedicated: Mutex::default(),
         }
     }
@@ -67,6 +70,10 @@ impl StreamHandles {
             &self.leader_optional
         };
         handle.clone()
+    }
+
+    pub(super) fn of_holders(&self) -> Arc<StreamHandle> {
+        self.holders.clone()
     }
 
     /// A stream for a single watch.
@@ -88,6 +95,7 @@ impl StreamHandles {
     pub(crate) fn close(&self) {
         self.leader_required.close();
         self.leader_optional.close();
+        self.holders.close();
         for handle in self.dedicated.lock().drain(..) {
             if let Some(handle) = handle.upgrade() {
                 handle.close();
