@@ -1,6 +1,6 @@
 //! A member whose memory budget is too small for what the client asks. etcd has no such budget.
 
-use keystead_client::{Client, Delete, KeyRange, Kind, Outcome, Watch};
+use keystead_client::{Client, Delete, KeyRange, Kind, Outcome, Scan, Watch};
 use keystead_tests::Server;
 use tokio::time::timeout;
 
@@ -61,4 +61,15 @@ async fn a_write_whose_answer_can_never_fit_is_not_applied() {
         (error.kind, error.outcome),
         (Kind::TooLarge, Outcome::NotApplied)
     );
+}
+
+#[tokio::test]
+async fn a_scan_shrinks_its_pages_until_they_fit() {
+    let (_server, client) = filled_member().await;
+    let mut scanner = client.scan(Scan::new(large()));
+    for number in 0..KEYS {
+        let kv = scanner.next().await.expect("a page").expect("a key");
+        assert_eq!(kv.key, format!("large/{number}"));
+    }
+    assert_eq!(scanner.next().await.expect("the end"), None);
 }

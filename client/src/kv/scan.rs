@@ -25,7 +25,7 @@ pub struct Scan {
     pub keys: KeyRange,
     /// The revision to read at; 0 for the current one when the first page is read.
     pub revision: i64,
-    /// The number of keys in a page; 0 for 500.
+    /// The most keys in a page; 0 for 500. Pages shrink if the server finds them too large.
     pub page: i64,
     /// Return no values.
     pub keys_only: bool,
@@ -165,7 +165,14 @@ impl Scanner {
     }
 
     async fn read_page(&mut self) -> Result<Vec<KeyValue>> {
-        let page = self.client.range(self.range()).await?;
+        let page = loop {
+            let range = self.range();
+            let keys = range.limit;
+            match self.client.range(range).await {
+                Err(error) if error.kind == Kind::TooLarge && keys > 1 => self.scan.page = keys / 2,
+                page => break page?,
+            }
+        };
         // All further pages are read at this revision.
         if self.scan.revision == 0 {
             self.scan.revision = page.header.revision;

@@ -4,13 +4,15 @@ use bytes::Bytes;
 use keystead_mvcc::{HashKv, Read, ReadError, Store};
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::mvccpb::KeyValue;
-use keystead_state::{Refusal, range};
+use keystead_state::{Allowance, Refusal, range};
 
 use super::{Standby, StandbyError};
 use crate::low_priority::spawn_low_priority;
 
 /// The most keys of a page.
 const PAGE_KEYS: usize = 1000;
+/// The most bytes of a page with several keys. Every source can answer with this much.
+const PAGE_BYTES: usize = 1 << 20;
 /// As a key, the first one. As the end of a range, none.
 const UNBOUNDED: &[u8] = b"\0";
 
@@ -63,13 +65,23 @@ fn hash(store: &Store, revision: i64) -> Result<HashKv, ReadError> {
     store.hash_kv(revision)
 }
 
-/// The range has an end and no limit, because a store counts all keys of a range.
 fn page(store: &Store, revision: i64, first: Bytes) -> Result<Page, Refusal> {
+    let mut keys = PAGE_KEYS;
+    loop {
+        match page_of(keys, store, revision, first.clone()) {
+            Err(Refusal::AnswerTooLarge { .. }) if keys > 1 => keys /= 2,
+            page => return page,
+        }
+    }
+}
+
+/// The range has an end and no limit, because a store counts all keys of a range.
+fn page_of(most_keys: usize, store: &Store, revision: i64, first: Bytes) -> Result<Page, Refusal> {
     let (mut keys, mut next) = (0, None);
     let view = store.view_at(revision.min(store.current()));
     view.metas_in(&first, UNBOUNDED, &mut |key, _| {
         keys += 1;
-        next = (keys > PAGE_KEYS).then(|| Bytes::copy_from_slice(key));
+        next = (keys > most_keys).then(|| Bytes::copy_from_slice(key));
         next.is_none()
     })?;
     let request = RangeRequest {
@@ -78,6 +90,13 @@ fn page(store: &Store, revision: i64, first: Bytes) -> Result<Page, Refusal> {
         revision,
         ..RangeRequest::default()
     };
-    let kvs = range::range(store, &request)?.into_response()?.kvs;
+    let mut allowance = Allowance::new(if most_keys > 1 {
+        PAGE_BYTES
+    } else {
+        usize::MAX
+    });
+    let kvs = range::within(store, &request, &mut allowance)?
+        .into_response()?
+        .kvs;
     Ok(Page { request, kvs, next })
 }
