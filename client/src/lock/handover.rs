@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::list::LockClient;
 use super::queue_entry::is_transient;
@@ -26,6 +26,9 @@ const DEFAULT_GRACE_TTLS: u32 = 2;
 
 /// How often [`Handover::wait`] looks at the key and the leases. No watch reports the end of a lease without keys.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long [`Handover::wait`] bears an outage. It is enough for an election or a restart.
+const OUTAGE_LIMIT: Duration = Duration::from_secs(30);
 
 /// A lock that is being taken away from its holder. The handover continues if this value is dropped.
 pub struct Handover {
@@ -119,14 +122,17 @@ impl Handover {
     /// Waits until the holder has let go or its time is up. If the holder's session ends first, it hands over then.
     ///
     /// # Errors
-    /// The server refused a request. The handover continues. Transient failures are retried.
+    /// The server refused a request, or has not answered for 30 seconds. The handover continues.
     pub async fn wait(&self) -> Result<()> {
+        let mut answered = Instant::now();
         loop {
             match self.is_done().await {
                 Ok(true) => return Ok(()),
-                Err(error) if !is_transient(&error) => return Err(error),
-                Ok(false) | Err(_) => sleep(POLL_INTERVAL).await,
+                Ok(false) => answered = Instant::now(),
+                Err(error) if is_transient(&error) && answered.elapsed() < OUTAGE_LIMIT => {}
+                Err(error) => return Err(error),
             }
+            sleep(POLL_INTERVAL).await;
         }
     }
 
