@@ -125,7 +125,8 @@ async fn open_and_close() {
         })
         .await;
     };
-    let resting = tasks();
+    // One more task starts when `held` begins to watch its key.
+    let resting = tasks() + 1;
     for _ in 0..rounds / 5 {
         round(&client).await;
     }
