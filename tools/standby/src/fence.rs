@@ -48,7 +48,7 @@ pub(crate) async fn lower(source: &Source, promotion: u64) -> Result<(), Problem
     alarm(source, AlarmAction::Deactivate, own).await.map(drop)
 }
 
-/// The member ids in the alarms of promotions. etcd reads them through its log.
+/// Lists the member ids of the alarms that promotions have raised. The request passes through etcd's log, so the list is current.
 async fn raised(source: &Source) -> Result<Vec<u64>, Problem> {
     let alarms = alarm(source, AlarmAction::Get, 0).await?.alarms.into_iter();
     Ok(Vec::from_iter(

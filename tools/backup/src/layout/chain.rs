@@ -168,7 +168,7 @@ impl Chain {
         Ok(())
     }
 
-    /// The order in which the chains began. The first layout has only times to tell it.
+    /// Sorts chains in the order in which they began. Chains of the first layout have no counter, so they sort by time.
     pub(crate) fn rank(&self) -> (u64, Time, ChainId) {
         match self.label.generation {
             0 => (0, self.last_time(), self.folder.chain),

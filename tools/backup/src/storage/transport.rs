@@ -25,9 +25,10 @@ type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// An upload makes progress whenever the connection takes this much.
 const CHUNK_BYTES: usize = 32 << 10;
-/// The buffers of the kernel and of a proxy hide the progress of this much of an upload. It gets the time that it needs at
-/// the following rate, beyond the limit of silence.
+/// The buffers of the kernel and of a proxy hide the progress of this much of an upload. So an upload may be silent for
+/// longer: for the time that these bytes take at [`BUFFERED_BYTES_PER_SEC`].
 const BUFFERED_BYTES: usize = 8 << 20;
+/// The slowest rate at which those buffers are expected to drain.
 const BUFFERED_BYTES_PER_SEC: usize = 64 << 10;
 
 /// Makes the clients for a bucket and for its credentials.
