@@ -12,11 +12,13 @@ use keystead_facade::{Bytes, Completions, Error, Guard, Op, Result};
 use crate::backlog::{self, STALL_SECS};
 use crate::callbacks::{self, Callback, ks_callback};
 use crate::delivery::Delivery;
-use crate::error::{caught, ks_error, now, tell};
+use crate::error::{ks_error, now, tell};
 use crate::exit::Permit;
 use crate::handles::{self, handle};
-use crate::queue::{Completed, ks_queue};
+use crate::panics::caught;
+use crate::queue::ks_queue;
 use crate::records::Answer;
+use crate::running::{Completed, Running, Settle};
 
 /// A request that was prepared but not sent. Run it once, with `ks_wait`, `ks_start` or `ks_submit`. Its handle ends with the call, and is not
 /// to be freed. `ks_free` is for a call that never runs; it cancels one that is running.
@@ -84,9 +86,6 @@ impl Drop for Shared {
     }
 }
 
-/// Converts a result for C. This runs where the result is delivered, because the program must free what it makes.
-pub(crate) type Settle = Box<dyn FnOnce() -> Result<*mut c_void> + Send>;
-
 /// A call with any type of result.
 trait Prepared: Send {
     fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void>;
@@ -126,25 +125,6 @@ impl<T: Answer> Prepared for facade::Call<T> {
             token,
             settle: Box::new(|| result.map(Answer::answer)),
         })
-    }
-}
-
-/// A call whose result is still to be delivered. Dropping it ends the call's handle.
-pub(crate) struct Running {
-    delivery: Delivery,
-    handle: usize,
-}
-
-impl Running {
-    /// Runs `deliver` unless the call was cancelled.
-    pub(crate) fn deliver<T>(self, deliver: impl FnOnce() -> T) -> Option<T> {
-        self.delivery.deliver(deliver)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        handles::remove(std::ptr::without_provenance(self.handle));
     }
 }
 

@@ -1,12 +1,12 @@
-//! Errors, and the functions that keep panics inside this crate.
+//! Errors, and how a function reports them to the program.
 
 use std::ffi::c_char;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use keystead_facade::platform::without_cancellation;
 use keystead_facade::{Error, ErrorKind, Outcome, Result};
 
 use crate::memory::{Arena, result};
+use crate::panics::caught;
 use crate::records::{Record as _, ks_kv};
 
 /// Why a call failed. Free it with `ks_free`.
@@ -153,10 +153,4 @@ pub(crate) unsafe fn now<T>(
     // SAFETY: the caller promises it.
     unsafe { tell(error, done.as_ref().err()) };
     done.unwrap_or(failed)
-}
-
-/// Turns a panic into an error, and keeps `pthread_cancel` out of `work`.
-pub(crate) fn caught<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
-    without_cancellation(|| catch_unwind(AssertUnwindSafe(work)))
-        .unwrap_or_else(|_| Err(Error::panicked()))
 }

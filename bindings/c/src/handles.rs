@@ -98,7 +98,7 @@ pub(crate) fn get<H: Handle>(handle: *const H) -> Result<H::Object> {
 
 /// Runs `work` on the object of a handle, for a function that reports no errors.
 pub(crate) fn with<H: Handle, T>(handle: *const H, work: impl FnOnce(H::Object) -> T) -> Result<T> {
-    crate::error::caught(|| get(handle).map(work))
+    crate::panics::caught(|| get(handle).map(work))
 }
 
 /// Whether an object of type `T` meets `condition`, which must not use handles.

@@ -8,8 +8,8 @@ use keystead_facade::fork::OnePerProcess;
 use keystead_facade::locks::Mutex;
 
 use crate::arguments::ks_bytes;
-use crate::error::caught;
 use crate::handles;
+use crate::panics::caught;
 
 /// The results that were not freed, by address.
 static RESULTS: OnePerProcess<Mutex<HashMap<usize, Bump>>> = OnePerProcess::new();

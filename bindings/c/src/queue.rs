@@ -7,9 +7,9 @@ use std::sync::Arc;
 use keystead_facade::locks::Mutex;
 use keystead_facade::{Completions, Error, Result};
 
-use crate::call::{Running, Settle};
 use crate::error::{ks_error, now, tell};
 use crate::handles::{self, handle};
+use crate::running::Completed;
 
 /// Receives the results of calls for one event loop, such as epoll, libuv or Qt's.
 pub struct ks_queue(());
@@ -24,13 +24,6 @@ pub struct ks_completion {
     pub result: *mut c_void,
     /// The call's error, which the program must free. NULL after a success.
     pub error: *mut ks_error,
-}
-
-/// The result of a call, before the program takes it.
-pub(crate) struct Completed {
-    pub(crate) running: Running,
-    pub(crate) token: u64,
-    pub(crate) settle: Settle,
 }
 
 #[derive(Clone)]
@@ -112,7 +105,7 @@ pub unsafe extern "C" fn ks_queue_next(
     if completion.is_null() {
         return false;
     }
-    match crate::error::caught(next) {
+    match crate::panics::caught(next) {
         Ok(Some(next)) => {
             // SAFETY: `completion` is not NULL, and may be written to, as the header says.
             unsafe { completion.write(next) };

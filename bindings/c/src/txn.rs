@@ -214,7 +214,7 @@ pub(crate) unsafe fn transaction(given: *const ks_txn) -> Result<(Txn, bool)> {
 pub unsafe extern "C" fn ks_txn_run(client: *mut ks_client, txn: *const ks_txn) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
     let given = || unsafe { Ok((handles::get(client)?, transaction(txn)?)) };
-    match crate::error::caught(given) {
+    match crate::panics::caught(given) {
         Ok((client, (txn, true))) => prepare(|| Ok(client.once(txn))),
         Ok((client, (txn, false))) => prepare(|| Ok(client.txn(txn))),
         Err(error) => prepare(|| Err::<facade::Call<()>, _>(error)),

@@ -260,7 +260,7 @@ pub(crate) mod tests {
     /// Like [`client`], but its runtime is never dropped as idle, however long the test is paused.
     fn client_with_runtime() -> Client {
         let client = client();
-        client.blocking_runtime().0.lock().state = State::Idle {
+        client.0.blocking_runtime().0.lock().state = State::Idle {
             runtime: SmallRuntime::start().expect("there are free descriptors"),
             used: false,
         };
@@ -271,13 +271,13 @@ pub(crate) mod tests {
     pub(crate) fn request_of_this_thread<T: Send + 'static>(
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Call<T> {
-        Call::request(&client(), |_| work)
+        Call::request(&client().0, |_| work)
     }
 
     /// Whether the client's next request runs on this thread.
     fn runs_here(client: &Client) -> bool {
         let here = thread::current().id();
-        let request = Call::request(client, move |_| async move {
+        let request = Call::request(&client.0, move |_| async move {
             // Wakes this runtime once.
             tokio::time::sleep(Duration::from_millis(1)).await;
             Ok(thread::current().id() == here)
@@ -291,7 +291,7 @@ pub(crate) mod tests {
         assert!(runs_here(&client));
         let (begun, begins) = mpsc::channel();
         let (end, ended) = tokio::sync::oneshot::channel();
-        let request = Call::request(&client, move |_| async move {
+        let request = Call::request(&client.0, move |_| async move {
             begun.send(()).expect("the test waits for it");
             ended.await.expect("the test ends it");
             Ok(())
@@ -311,10 +311,10 @@ pub(crate) mod tests {
     fn a_failed_or_interrupted_request_leaves_the_runtime_for_the_next() {
         let client = client_with_runtime();
         let kind = |request: Call<()>| request.wait(None, || true).expect_err("it fails").kind;
-        let panics = Call::request(&client, |_| async { panic!("expected by this test") });
+        let panics = Call::request(&client.0, |_| async { panic!("expected by this test") });
         assert_eq!(kind(panics), ErrorKind::Internal);
         assert!(runs_here(&client));
-        let waits = Call::request(&client, |_| pending());
+        let waits = Call::request(&client.0, |_| pending());
         assert_eq!(kind(waits), ErrorKind::Interrupted);
         assert!(runs_here(&client));
     }
@@ -323,7 +323,7 @@ pub(crate) mod tests {
     fn an_idle_client_has_no_runtime() {
         let client = client();
         assert!(runs_here(&client));
-        let runtime = client.blocking_runtime();
+        let runtime = client.0.blocking_runtime();
         while !matches!(runtime.0.lock().state, State::New) {
             thread::yield_now();
         }
@@ -336,10 +336,10 @@ pub(crate) mod tests {
         assert!(runs_here(&client));
         assert!(client.close().wait(None, || false).is_ok());
         assert!(matches!(
-            client.blocking_runtime().0.lock().state,
+            client.0.blocking_runtime().0.lock().state,
             State::Closed
         ));
-        let late = Call::request(&client, |_| ready(Ok(())));
+        let late = Call::request(&client.0, |_| ready(Ok(())));
         let error = late.wait(None, || false).expect_err("it is closed");
         assert_eq!(error.kind, ErrorKind::Closed);
     }

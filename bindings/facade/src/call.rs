@@ -11,7 +11,6 @@ use keystead_client as client;
 use tokio::sync::oneshot;
 
 use crate::bell::Bell;
-use crate::client::Client;
 use crate::completions::Completions;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
@@ -19,6 +18,7 @@ use crate::patience::Patience;
 use crate::runtime;
 use crate::task::{Op, Value, Work, task};
 use crate::untyped_call::{StartRequest, UntypedCall};
+use crate::view::View;
 
 /// A call that has not started, with a result of type `T`. Nothing is sent until it runs. Dropping it does nothing.
 ///
@@ -34,14 +34,14 @@ impl<T: Send + 'static> Call<T> {
 
     /// A call that sends a single request.
     pub(crate) fn request<F>(
-        client: &Client,
+        view: &Arc<View>,
         work: impl FnOnce(client::Client) -> F + Send + 'static,
     ) -> Call<T>
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
         let start: StartRequest = Box::new(|client| erase(work(client)));
-        Call::of(UntypedCall::Request(client.clone(), start))
+        Call::of(UntypedCall::Request(view.clone(), start))
     }
 
     /// `call` must return a `T`.

@@ -5,16 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
 use keystead_client::{CallOptions, ConnectOptions};
 
-use crate::blocking::BlockingRuntime;
 use crate::call::Call;
-use crate::error::{Error, Result};
-use crate::fork::{self, OnePerProcess, ProcessLocal};
-use crate::runtime;
+use crate::error::Result;
+use crate::fork::OnePerProcess;
+use crate::view::{CachedClient, Origin, View};
 
 /// How long `close` waits while leases are revoked.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -24,26 +22,7 @@ const REVOKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// It may be used from any thread. In a forked child the client opens a new connection with its first call. Locks, sessions and watches
 /// stay with the parent process; the child cannot use them.
 #[derive(Clone)]
-pub struct Client(Arc<View>);
-
-/// A client with its own namespace and call options.
-struct View {
-    origin: Arc<Origin>,
-    namespace: Bytes,
-    call: CallOptions,
-    cached: CachedClient,
-}
-
-/// What all views of a client share.
-struct Origin {
-    options: ConnectOptions,
-    closed: AtomicBool,
-    cached: CachedClient,
-    blocking: OnePerProcess<Arc<BlockingRuntime>>,
-}
-
-/// The connection of this process, opened when it is first needed.
-type CachedClient = ArcSwapOption<ProcessLocal<client::Client>>;
+pub struct Client(pub(crate) Arc<View>);
 
 impl Client {
     /// Creates a client. It connects at once if `eagerly` is true, otherwise with its first call.
@@ -183,59 +162,12 @@ impl Client {
     where
         F: Future<Output = client::Result<T>> + Send,
     {
-        Call::request(self, |client| async move { Ok(verb(client).await?) })
-    }
-
-    /// The runtime for requests that run on the thread that waits for them.
-    pub(crate) fn blocking_runtime(&self) -> Arc<BlockingRuntime> {
-        self.0.origin.blocking.with(Arc::clone)
+        Call::request(&self.0, |client| async move { Ok(verb(client).await?) })
     }
 
     /// The client of this process.
     pub(crate) fn get(&self) -> Result<client::Client> {
-        let View {
-            origin,
-            namespace,
-            call,
-            cached,
-        } = &*self.0;
-        if origin.closed.load(Ordering::Relaxed) {
-            return Err(Error::closed());
-        }
-        if let Some(client) = cached.load().as_ref().and_then(|cached| cached.get()) {
-            return Ok(client.clone());
-        }
-        let client = origin.get()?.namespace(namespace.clone());
-        let client = client.with_options(*call);
-        cached.store(Some(Arc::new(ProcessLocal::new(client.clone()))));
-        Ok(client)
-    }
-}
-
-impl Origin {
-    fn get(&self) -> Result<client::Client> {
-        if let Some(client) = self.cached.load().as_ref().and_then(|cached| cached.get()) {
-            return Ok(client.clone());
-        }
-        let client = client::Client::lazy(self.options.clone())?;
-        self.put(client.clone())?;
-        Ok(client)
-    }
-
-    fn put(&self, client: client::Client) -> Result<()> {
-        let cached = Arc::new(ProcessLocal::new(client));
-        runtime::current()?.remember(&cached);
-        self.cached.store(Some(cached));
-        Ok(())
-    }
-}
-
-impl Drop for Origin {
-    fn drop(&mut self) {
-        // The runtime, which revokes the client's leases, has only a weak reference.
-        if fork::keeps_values() {
-            std::mem::forget(self.cached.swap(None));
-        }
+        self.0.get()
     }
 }
 

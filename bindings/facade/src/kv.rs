@@ -84,7 +84,7 @@ impl Client {
         let txn = Txn::when([holds(key, expected)])
             .then([change])
             .otherwise([read]);
-        Call::request(self, move |client| async move {
+        Call::request(&self.0, move |client| async move {
             let TxnResult {
                 header, results, ..
             } = client.txn(txn).await?;

@@ -61,6 +61,7 @@ mod task;
 mod txn;
 mod untyped_call;
 mod update;
+mod view;
 mod watch;
 pub mod words;
 

@@ -8,19 +8,19 @@ use keystead_client as client;
 use keystead_client::locks::{Condvar, Mutex};
 
 use crate::bell::Bell;
-use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
 use crate::patience::Patience;
 use crate::runtime::{self, Inbox};
 use crate::task::{Value, Work, task};
+use crate::view::View;
 
 /// A call that has not started.
 pub(crate) enum UntypedCall {
     /// Runs on the I/O thread.
     Work(Work),
     /// A single request of a client, which is sent at once and ends with its response. A thread that waits for it may run it itself.
-    Request(Client, StartRequest),
+    Request(Arc<View>, StartRequest),
 }
 
 /// Creates the request's future for one of the client's connections.

@@ -1,0 +1,87 @@
+//! What stands behind a client: its options, and the connection of this process, which a forked child opens anew.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use arc_swap::ArcSwapOption;
+use keystead_client as client;
+use keystead_client::bytes::Bytes;
+use keystead_client::{CallOptions, ConnectOptions};
+
+use crate::blocking::BlockingRuntime;
+use crate::error::{Error, Result};
+use crate::fork::{self, OnePerProcess, ProcessLocal};
+use crate::runtime;
+
+/// A client with its own namespace and call options.
+pub(crate) struct View {
+    pub(crate) origin: Arc<Origin>,
+    pub(crate) namespace: Bytes,
+    pub(crate) call: CallOptions,
+    pub(crate) cached: CachedClient,
+}
+
+/// What all views of a client share.
+pub(crate) struct Origin {
+    pub(crate) options: ConnectOptions,
+    pub(crate) closed: AtomicBool,
+    pub(crate) cached: CachedClient,
+    pub(crate) blocking: OnePerProcess<Arc<BlockingRuntime>>,
+}
+
+/// The connection of this process, opened when it is first needed.
+pub(crate) type CachedClient = ArcSwapOption<ProcessLocal<client::Client>>;
+
+impl View {
+    /// The runtime for requests that run on the thread that waits for them.
+    pub(crate) fn blocking_runtime(&self) -> Arc<BlockingRuntime> {
+        self.origin.blocking.with(Arc::clone)
+    }
+
+    /// The client of this process.
+    pub(crate) fn get(&self) -> Result<client::Client> {
+        let View {
+            origin,
+            namespace,
+            call,
+            cached,
+        } = self;
+        if origin.closed.load(Ordering::Relaxed) {
+            return Err(Error::closed());
+        }
+        if let Some(client) = cached.load().as_ref().and_then(|cached| cached.get()) {
+            return Ok(client.clone());
+        }
+        let client = origin.get()?.namespace(namespace.clone());
+        let client = client.with_options(*call);
+        cached.store(Some(Arc::new(ProcessLocal::new(client.clone()))));
+        Ok(client)
+    }
+}
+
+impl Origin {
+    fn get(&self) -> Result<client::Client> {
+        if let Some(client) = self.cached.load().as_ref().and_then(|cached| cached.get()) {
+            return Ok(client.clone());
+        }
+        let client = client::Client::lazy(self.options.clone())?;
+        self.put(client.clone())?;
+        Ok(client)
+    }
+
+    pub(crate) fn put(&self, client: client::Client) -> Result<()> {
+        let cached = Arc::new(ProcessLocal::new(client));
+        runtime::current()?.remember(&cached);
+        self.cached.store(Some(cached));
+        Ok(())
+    }
+}
+
+impl Drop for Origin {
+    fn drop(&mut self) {
+        // The runtime, which revokes the client's leases, has only a weak reference.
+        if fork::keeps_values() {
+            std::mem::forget(self.cached.swap(None));
+        }
+    }
+}
