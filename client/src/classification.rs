@@ -5,7 +5,7 @@
 use tonic::Code;
 
 use crate::channel::{Effect, Failure};
-use crate::error::{Kind, Outcome};
+use crate::error::{Error, Kind, Outcome};
 use crate::status_codes;
 use Outcome::{NotApplied, Unknown};
 
@@ -77,6 +77,32 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::DeadlineExceeded,   "",                                 row(Kind::DeadlineExceeded, Unknown)),
     (Code::Cancelled,          "",                                 row(Kind::Cancelled, Unknown)),
 ];
+
+impl Error {
+    /// The error for a failed call with `effect`.
+    pub(crate) fn new(failure: Failure, effect: Effect, endpoint: &str) -> Error {
+        let Classification {
+            kind,
+            outcome,
+            retryable,
+            ..
+        } = Classification::of(&failure, effect);
+        let (code, message) = failure.into_status();
+        Error {
+            kind,
+            code,
+            message,
+            outcome,
+            retryable,
+            endpoint: endpoint.to_owned(),
+        }
+    }
+
+    /// An error for a response that does not fit the request. The outcome is unknown.
+    pub(crate) fn invalid_response(message: impl Into<String>) -> Error {
+        Error::new(Failure::InvalidResponse(message.into()), Effect::Write, "")
+    }
+}
 
 /// A failure that must not be retried.
 const fn row(kind: Kind, outcome: Outcome) -> Classification {

@@ -7,14 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::channel::{Channel, DrivenBy, Rpc};
+use crate::channel::{Boxed, Channel, DrivenBy, Rpc};
 use crate::error::Result;
-use crate::lock::queue_watch::QueueWatches;
+use crate::lock::queue_log::QueueWatches;
 use crate::namespace::Namespace;
 use crate::options::{CallOptions, ConnectOptions};
 use crate::process::Process;
 use crate::session::shared::Sessions;
-use crate::txn::once::Slots;
+use crate::session::task::SessionHandle;
+use crate::txn::slots::Slots;
 use crate::watch::stream::StreamHandles;
 
 /// A client of one cluster. Clones are cheap and share the connection.
@@ -221,6 +222,11 @@ impl Client {
     /// The sessions that clones of this client share.
     pub(crate) fn sessions(&self) -> &Arc<Sessions> {
         &self.sessions
+    }
+
+    /// Starts a session that is not shared.
+    pub(crate) fn start_session(&self, ttl: Duration) -> Boxed<'_, Result<Arc<SessionHandle>>> {
+        self.sessions.start(&self.channel, self.call, ttl)
     }
 
     /// Makes a unary call with this client's options.

@@ -5,9 +5,6 @@ use std::fmt;
 
 pub use tonic::Code;
 
-use crate::channel::{Effect, Failure};
-use crate::classification::Classification;
-
 /// The result of all methods.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -109,25 +106,6 @@ pub enum Kind {
 }
 
 impl Error {
-    /// The error for a failed call with `effect`.
-    pub(crate) fn new(failure: Failure, effect: Effect, endpoint: &str) -> Error {
-        let Classification {
-            kind,
-            outcome,
-            retryable,
-            ..
-        } = Classification::of(&failure, effect);
-        let (code, message) = failure.into_status();
-        Error {
-            kind,
-            code,
-            message,
-            outcome,
-            retryable,
-            endpoint: endpoint.to_owned(),
-        }
-    }
-
     /// An error that the client detected before it sent anything.
     pub(crate) fn local(kind: Kind, code: Code, message: impl Into<String>) -> Error {
         Error {
@@ -138,11 +116,6 @@ impl Error {
             retryable: false,
             endpoint: String::new(),
         }
-    }
-
-    /// An error for a response that does not fit the request. The outcome is unknown.
-    pub(crate) fn invalid_response(message: impl Into<String>) -> Error {
-        Error::new(Failure::InvalidResponse(message.into()), Effect::Write, "")
     }
 
     /// An error for a request that is not valid.

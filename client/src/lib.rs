@@ -321,7 +321,7 @@ pub use registry::services::Service;
 pub use registry::state::RegistrationState;
 pub use serde_json;
 pub use session::Session;
-pub use session::lease_validity::{Loss, SessionState};
+pub use session::state::{Loss, SessionState};
 pub use telemetry::{
     Attempt, Call, ConnectionChange, ConnectionEvent, Failed, SessionChange, Telemetry,
     TelemetrySink, WatchChange, WatchEvent,

@@ -12,10 +12,10 @@ use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE};
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, Method, Request, Uri, Version};
 
+use super::activity::{Activity, Waiting};
 use super::address::Address;
 use super::failure::Failure;
 use super::frame::{self, Deframer};
-use super::keepalive::{Activity, Waiting};
 
 /// The metadata key for the authentication token. etcd also accepts `authorization`, but its grpc-proxy forwards only
 /// this one.

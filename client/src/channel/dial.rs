@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
+use super::activity::Activity;
 use super::address::{Address, Target};
 use super::connection::Connection;
-use super::keepalive::{Activity, Driver, Keepalive, PingBackoff};
-use super::socket::BufferedSocket;
+use super::keepalive::{Driver, Keepalive, PingBackoff};
+use super::socket::{BufferedSocket, Socket};
 use super::tls::Encryption;
 use crate::platform::{self, public::RegisteredDescriptor};
 use crate::telemetry::{self, ConnectionEvent, Sink};
@@ -29,11 +29,6 @@ const FRAME_BYTES: u32 = 256 << 10;
 /// The most cancelled calls whose late responses are ignored. On a slow link thousands may be on their way, and h2
 /// treats responses to calls that it has forgotten as connection errors.
 const RESET_STREAMS: usize = 1 << 20;
-
-/// The transport of a connection.
-pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// A connected socket.
 pub(super) struct Dialled {

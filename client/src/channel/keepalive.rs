@@ -5,7 +5,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use bytes::Bytes;
 use h2::{Ping, PingPong};
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::activity::Activity;
 use super::socket::BufferedSocket;
 use crate::telemetry::{self, ConnectionEvent, Sink, TelemetrySink};
 
@@ -54,69 +55,6 @@ impl PingBackoff {
 /// h2 exposes the debug data of a GOAWAY frame only in the error's text.
 fn asks_for_fewer_pings(error: &h2::Error) -> bool {
     error.is_go_away() && error.to_string().contains("too_many_pings")
-}
-
-/// Counters that the calls on a connection share with its driver.
-#[derive(Default)]
-pub(super) struct Activity {
-    /// The number of reads from the socket that returned data.
-    reads: AtomicU64,
-    /// Running calls and streams.
-    active: AtomicU32,
-    /// Running calls with a single response.
-    calls: AtomicU32,
-    ended: AtomicBool,
-}
-
-impl Activity {
-    /// Records that data was read from the socket.
-    pub(super) fn record_read(&self) {
-        self.reads.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// A number that changes whenever data arrives.
-    pub(super) fn reads(&self) -> u64 {
-        self.reads.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn has_ended(&self) -> bool {
-        self.ended.load(Ordering::Acquire)
-    }
-
-    /// Counts a running call or stream until the returned guard is dropped.
-    pub(super) fn wait(self: &Arc<Self>) -> Waiting {
-        self.active.fetch_add(1, Ordering::Relaxed);
-        Waiting(self.clone())
-    }
-
-    /// At most one unary call is running.
-    fn is_lone(&self) -> bool {
-        self.calls.load(Ordering::Relaxed) <= 1
-    }
-
-    /// Counts a unary call until the returned guard is dropped.
-    pub(super) fn call(&self) -> Calling<'_> {
-        self.calls.fetch_add(1, Ordering::Relaxed);
-        Calling(self)
-    }
-}
-
-/// Counts a running call or stream.
-pub(super) struct Waiting(Arc<Activity>);
-
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        self.0.active.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// Counts a running unary call.
-pub(super) struct Calling<'a>(&'a Activity);
-
-impl Drop for Calling<'_> {
-    fn drop(&mut self) {
-        self.0.calls.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 /// Drives one connection. It ends when the connection fails, or when the connection is unused and has no open streams.
@@ -184,7 +122,7 @@ impl Driver {
         loop {
             let timer = match &mut self.timer {
                 Some(timer) => timer,
-                None if self.activity.active.load(Ordering::Relaxed) == 0 => return Poll::Pending,
+                None if !self.activity.is_in_use() => return Poll::Pending,
                 None => {
                     self.liveness.resume(Instant::now());
                     self.timer.insert(Box::pin(sleep(TICK)))
@@ -196,7 +134,7 @@ impl Driver {
             };
             let observation = Observation {
                 reads: self.activity.reads(),
-                in_use: self.activity.active.load(Ordering::Relaxed) > 0,
+                in_use: self.activity.is_in_use(),
                 ponged: self.liveness.is_pinged() && pings.poll_pong(context).is_ready(),
             };
             match self
@@ -243,7 +181,7 @@ impl Future for Driver {
                 tracing::warn!("the server did not answer a ping; closing the connection");
             }
         }
-        driver.activity.ended.store(true, Ordering::Release);
+        driver.activity.end();
         Poll::Ready(())
     }
 }
@@ -251,7 +189,7 @@ impl Future for Driver {
 impl Drop for Driver {
     fn drop(&mut self) {
         // The runtime may drop the task before the connection ends.
-        self.activity.ended.store(true, Ordering::Release);
+        self.activity.end();
         if let Some((sink, endpoint)) = self.telemetry_events.take() {
             telemetry::connection(&Some(sink), &endpoint, ConnectionEvent::Down, "");
         }

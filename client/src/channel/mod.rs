@@ -12,6 +12,7 @@
 //! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore a boxed future, and
 //! only converting messages is generic.
 
+mod activity;
 mod address;
 mod auth;
 mod balancer;

@@ -9,9 +9,13 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::dial::Socket;
-use super::keepalive::Activity;
+use super::activity::Activity;
 use crate::platform::public::RegisteredDescriptor;
+
+/// The transport of a connection.
+pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// The most bytes buffered between flushes.
 const MAX_BUFFERED_BYTES: usize = 64 << 10;

@@ -18,7 +18,7 @@ use crate::lock::guard::Guard;
 use crate::lock::queue;
 use crate::lock::queue_entry::oldest_entries;
 use crate::session::Session;
-use crate::session::shared::SessionSource;
+use crate::session::source::SessionSource;
 
 /// A named election. Candidates become leader in the order in which they campaigned. Candidates of a Go
 /// `concurrency.Election` with the same name are in the same queue.

@@ -15,7 +15,7 @@ use crate::kv::swap::{Change, Expected, Swap};
 use crate::lock::queue_entry::{is_transient, lost};
 use crate::lock::tenure::{KeyChange, Tenure};
 use crate::session::Session;
-use crate::session::lease_validity::{Loss, SessionState};
+use crate::session::state::{Loss, SessionState};
 
 /// How long [`JobRun::finish`] waits for a server that does not answer.
 const FINISH_LIMIT: Duration = Duration::from_secs(60);

@@ -106,10 +106,10 @@ impl QueueEntry {
     /// Follows the deletions in the queue until they change more than the entries ahead.
     async fn follow(&self, ahead: Ahead) -> Result<Place> {
         let watches = self.client.queue_watches();
-        let mut follower = watches.follow(&self.client, &self.contenders);
+        let mut deletions = watches.follow(&self.client, &self.contenders);
         let mut place = Place::Behind(ahead);
         while let Place::Behind(ahead) = place {
-            place = follower.next(ahead).await?;
+            place = deletions.next(ahead).await?;
         }
         Ok(place)
     }

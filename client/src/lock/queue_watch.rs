@@ -4,21 +4,20 @@
 //! A watch always starts at the current revision. etcd sends the history before that only every 100 ms, which would delay
 //! every lock that changes hands often.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem::take;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::watch::{Receiver, Sender, channel};
+use tokio::sync::watch::{Sender, channel};
 use tokio::time::timeout;
 
-use super::turn::{Ahead, Deletion, Place};
+use super::queue_log::{Deletions, Log, Queue, QueueWatches};
+use super::turn::Deletion;
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::key_range::KeyRange;
-use crate::locks::Mutex;
-use crate::namespace::Namespace;
 use crate::watch::notice::Notice;
 use crate::watch::{OnGap, Watch};
 
@@ -28,38 +27,9 @@ const KEEP: Duration = Duration::from_secs(5);
 const UNUSED_DELETIONS: usize = 8;
 /// Further watches end with the locks that wait.
 const MAX_KEPT: usize = 1000;
-/// The deletions to remember. A lock that misses one reads the queue again.
-const MAX_DELETIONS: usize = 64;
-
-/// The watches of a client's queues.
-#[derive(Default)]
-pub(crate) struct QueueWatches(Mutex<HashMap<Queue, Receiver<Log>>>);
-
-#[derive(Clone, PartialEq, Eq, Hash)]
-struct Queue {
-    namespace: Namespace,
-    prefix: Bytes,
-    requires_leader: bool,
-}
-
-/// What a watch has reported.
-enum Log {
-    /// The server has not created it yet.
-    Starting,
-    /// `latest` holds all deletions after the revision `since`.
-    Watching {
-        since: i64,
-        latest: VecDeque<Deletion>,
-    },
-    Failed(Error),
-}
-
-/// Reports a queue's deletions to one lock.
-pub(super) struct Follower(Receiver<Log>);
-
 impl QueueWatches {
     /// Follows the deletions below `prefix`. Starts a watch if there is none.
-    pub(super) fn follow(self: &Arc<Self>, client: &Client, prefix: &Bytes) -> Follower {
+    pub(super) fn follow(self: &Arc<Self>, client: &Client, prefix: &Bytes) -> Deletions {
         let queue = Queue {
             namespace: client.keys().clone(),
             prefix: prefix.clone(),
@@ -67,7 +37,7 @@ impl QueueWatches {
         };
         let mut queues = self.0.lock();
         if let Some(log) = queues.get(&queue) {
-            return Follower(log.clone());
+            return Deletions(log.clone());
         }
         let (sender, log) = channel(Log::Starting);
         let kept = queues.len() < MAX_KEPT;
@@ -85,56 +55,7 @@ impl QueueWatches {
             client.for_background_task(),
             KeyRange::prefix(prefix.clone()),
         ));
-        Follower(log)
-    }
-}
-
-impl Follower {
-    /// Waits for the next deletion and returns the place after it.
-    ///
-    /// # Errors
-    /// The watch could not be created, or has ended.
-    pub(super) async fn next(&mut self, ahead: Ahead) -> Result<Place> {
-        let revision = ahead.revision;
-        // An error means that the watch ended because no lock seemed to need it.
-        let Ok(log) = self.0.wait_for(|log| log.has_news(revision)).await else {
-            return Ok(Place::Unknown);
-        };
-        match &*log {
-            Log::Watching { since, latest } if *since <= revision => {
-                let later = latest.iter().filter(|it| it.revision > revision);
-                Ok(ahead.after(later))
-            }
-            Log::Failed(error) if !matches!(error.kind, Kind::Compacted | Kind::FutureRevision) => {
-                Err(error.clone())
-            }
-            // Some deletions are missing, but the keys that are left tell as much.
-            _ => Ok(Place::Unknown),
-        }
-    }
-}
-
-impl Log {
-    /// Whether there is more to learn for a lock that knows the queue at `revision`.
-    fn has_news(&self, revision: i64) -> bool {
-        match self {
-            Log::Starting => false,
-            Log::Watching { since, latest } => {
-                *since > revision || latest.back().is_some_and(|last| last.revision > revision)
-            }
-            Log::Failed(_) => true,
-        }
-    }
-
-    fn add(&mut self, deletion: Deletion) {
-        if let Log::Watching { since, latest } = self {
-            latest.push_back(deletion);
-            if latest.len() > MAX_DELETIONS
-                && let Some(forgotten) = latest.pop_front()
-            {
-                *since = forgotten.revision;
-            }
-        }
+        Deletions(log)
     }
 }
 

@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
 use crate::session::clock::Moment;
-use crate::session::lease_validity::{Loss, SessionState};
+use crate::session::state::{Loss, SessionState};
 use crate::session::task::SessionHandle;
 use crate::watch::Watch;
 use crate::watch::notice::{EventKind, Notice, ResetCause};

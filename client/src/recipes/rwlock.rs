@@ -11,7 +11,7 @@ use crate::lock::LockGuard;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::value::{Sharing, value};
 use crate::session::Session;
-use crate::session::shared::SessionSource;
+use crate::session::source::SessionSource;
 
 /// A named reader-writer lock, compatible with Go's `recipes.RWMutex`.
 ///

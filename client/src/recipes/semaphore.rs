@@ -11,7 +11,7 @@ use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::value::{Sharing, value};
 use crate::lock::{LockGuard, queue};
 use crate::session::Session;
-use crate::session::shared::SessionSource;
+use crate::session::source::SessionSource;
 
 /// A named semaphore. All clients must specify the same number of permits. Requests are served in order.
 ///

@@ -16,8 +16,8 @@ use super::task::RegistrationTask;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::locks::Mutex;
-use crate::session::lease_validity::Loss;
-use crate::session::shared::DEFAULT_TTL;
+use crate::session::source::DEFAULT_TTL;
+use crate::session::state::Loss;
 use crate::session::task::session_lost;
 
 const CLIENT_CLOSED: &str = "the client was closed";

@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::locks::Mutex;
-use crate::session::shared::DEFAULT_TTL;
+use crate::session::source::DEFAULT_TTL;
 
 /// Which service to follow, and how to choose among its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,8 +17,8 @@ use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::lock::queue_entry::is_transient;
-use crate::session::lease_validity::Loss;
-use crate::session::shared::SessionSource;
+use crate::session::source::SessionSource;
+use crate::session::state::Loss;
 use crate::session::task::SessionHandle;
 
 /// The task of a registration.

@@ -14,6 +14,8 @@ pub(crate) mod lease_validity;
 pub(crate) mod names;
 mod renewal;
 pub(crate) mod shared;
+pub(crate) mod source;
+pub(crate) mod state;
 pub(crate) mod task;
 
 use std::sync::Arc;
@@ -24,7 +26,7 @@ use bytes::Bytes;
 use crate::client::Client;
 use crate::error::Result;
 use crate::kv::put::{Put, PutResult};
-use lease_validity::{Loss, SessionState};
+use state::{Loss, SessionState};
 use task::SessionHandle;
 
 /// A lease that is kept alive as long as there is a clone of this value, or a guard of a lock or an election that was
@@ -135,7 +137,7 @@ impl Client {
     /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to answer. Otherwise see
     /// [`Client::grant`].
     pub async fn session(&self, ttl: Duration) -> Result<Session> {
-        let handle = self.sessions().start(self, ttl).await?;
+        let handle = self.start_session(ttl).await?;
         Ok(Session::new(self.clone(), handle))
     }
 }

@@ -5,26 +5,21 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use keystead_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse};
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tonic::Code;
 
-use super::Session;
 use super::clock::Moment;
-use super::lease_validity::{LeaseValidity, Loss};
+use super::lease_validity::LeaseValidity;
 use super::renewal::KeepaliveStreams;
+use super::state::Loss;
 use super::task::{SessionHandle, session_lost};
-use crate::channel::{Boxed, Channel};
-use crate::client::Client;
+use crate::channel::{Boxed, Channel, rpc};
 use crate::error::{Error, Kind, Result};
-use crate::lease::grant::Granted;
-use crate::lease::ttl_secs;
+use crate::lease::{self, ttl_secs};
 use crate::locks::Mutex;
 use crate::options::CallOptions;
-
-/// The default TTL. If a holder dies, other clients wait this long; a holder that loses its connection keeps its locks
-/// for almost this long.
-pub(crate) const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
 /// How often a new session asks for a lease. The first request may have waited for a connection, the second for an
 /// election; a third late answer means that the TTL is too short for this cluster.
@@ -42,39 +37,6 @@ pub(crate) struct Sessions {
     started: Mutex<Vec<Weak<SessionHandle>>>,
 }
 
-/// The session to use for a lock, an election or a registration.
-#[derive(Clone)]
-pub(crate) enum SessionSource {
-    /// The client's shared session with this TTL.
-    Shared(Duration),
-    /// A session of the user.
-    Own(Session),
-}
-
-impl Default for SessionSource {
-    fn default() -> SessionSource {
-        SessionSource::Shared(DEFAULT_TTL)
-    }
-}
-
-impl SessionSource {
-    /// Returns the session, starting it if necessary. Fails if the user's own session is lost.
-    pub(crate) fn handle<'a>(
-        &'a self,
-        client: &'a Client,
-    ) -> Boxed<'a, Result<Arc<SessionHandle>>> {
-        Box::pin(async move {
-            match self {
-                SessionSource::Shared(ttl) => client.sessions().shared(client, *ttl).await,
-                SessionSource::Own(session) => {
-                    session.handle().usable()?;
-                    Ok(session.handle().clone())
-                }
-            }
-        })
-    }
-}
-
 impl Sessions {
     pub(crate) fn new(channel: Channel, options: CallOptions) -> Sessions {
         Sessions {
@@ -88,22 +50,32 @@ impl Sessions {
     /// Grants a lease and keeps it alive. If the caller drops the future, the lease is revoked once it is granted.
     pub(crate) fn start<'a>(
         &'a self,
-        client: &'a Client,
+        channel: &'a Channel,
+        call: CallOptions,
         ttl: Duration,
     ) -> Boxed<'a, Result<Arc<SessionHandle>>> {
-        Box::pin(self.started(client, ttl))
+        Box::pin(self.started(channel, call, ttl))
     }
 
-    async fn started(&self, client: &Client, ttl: Duration) -> Result<Arc<SessionHandle>> {
-        let (client, streams, options) = (client.clone(), self.streams.clone(), self.options);
+    async fn started(
+        &self,
+        channel: &Channel,
+        call: CallOptions,
+        ttl: Duration,
+    ) -> Result<Arc<SessionHandle>> {
+        let (channel, streams, options) = (channel.clone(), self.streams.clone(), self.options);
         let started = tokio::spawn(async move {
-            let (granted, sent) = fresh_lease(&client, ttl).await?;
-            let sink = client.channel().sink().clone();
-            let validity =
-                LeaseValidity::new(granted.lease, granted.ttl, sent, granted.header, sink);
+            let (granted, sent) = fresh_lease(&channel, call, ttl).await?;
+            let sink = channel.sink().clone();
+            let validity = LeaseValidity::new(
+                granted.id,
+                lease::ttl(granted.ttl),
+                sent,
+                granted.header.into(),
+                sink,
+            );
             let validity = Arc::new(validity);
             let keepalive = streams.keep(validity.clone());
-            let channel = client.channel().clone();
             Ok(SessionHandle::new(validity, keepalive, channel, options))
         });
         let handle = started
@@ -132,10 +104,18 @@ impl Sessions {
         self.shared.lock().retain(|_, cell| is_other(cell));
     }
 
-    async fn shared(&self, client: &Client, ttl: Duration) -> Result<Arc<SessionHandle>> {
+    /// The shared session with this TTL, which is started if necessary.
+    pub(super) async fn shared(
+        &self,
+        channel: &Channel,
+        call: CallOptions,
+        ttl: Duration,
+    ) -> Result<Arc<SessionHandle>> {
         loop {
             let cell = self.shared.lock().entry(ttl_secs(ttl)).or_default().clone();
-            let handle = cell.get_or_try_init(|| self.start(client, ttl)).await?;
+            let handle = cell
+                .get_or_try_init(|| self.start(channel, call, ttl))
+                .await?;
             if handle.usable().is_ok() {
                 return Ok(handle.clone());
             }
@@ -152,11 +132,19 @@ impl Sessions {
 
 /// Grants a lease, and returns it with the time from which it counts. That is the time of the request, so a late answer
 /// would leave the session suspect or lost from its start. Such a lease has no keys, and is left to expire.
-async fn fresh_lease(client: &Client, ttl: Duration) -> Result<(Granted, Moment)> {
+async fn fresh_lease(
+    channel: &Channel,
+    call: CallOptions,
+    ttl: Duration,
+) -> Result<(LeaseGrantResponse, Moment)> {
+    let request = LeaseGrantRequest {
+        ttl: ttl_secs(ttl),
+        id: 0,
+    };
     for _ in 0..GRANT_ATTEMPTS {
         let sent = Moment::now();
-        let granted = client.grant(ttl).await?;
-        if sent.until(Moment::now()) < granted.ttl / 2 {
+        let granted = channel.call(&rpc::LEASE_GRANT, &request, &call).await?;
+        if sent.until(Moment::now()) < lease::ttl(granted.ttl) / 2 {
             return Ok((granted, sent));
         }
     }

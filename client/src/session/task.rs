@@ -11,9 +11,10 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tonic::Code;
 
-use super::lease_validity::{LeaseValidity, Loss};
+use super::lease_validity::LeaseValidity;
 use super::names::Names;
 use super::renewal::KeepaliveGuard;
+use super::state::Loss;
 use crate::channel::{Channel, rpc};
 use crate::error::{Error, Kind, Result};
 use crate::options::CallOptions;

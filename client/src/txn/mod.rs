@@ -2,6 +2,7 @@
 
 pub(crate) mod compare;
 pub(crate) mod once;
+pub(crate) mod slots;
 pub(crate) mod stm;
 
 use keystead_proto::etcdserverpb::request_op::Request;

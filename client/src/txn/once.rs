@@ -10,12 +10,10 @@
 //! number or no slot, and changes nothing. The slots are attached to a lease, so they are deleted after the client has
 //! gone.
 
-use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Code;
 
@@ -26,24 +24,18 @@ use crate::header::Header;
 use crate::key_range::KeyRange;
 use crate::kv::put::{Put, PutResult};
 use crate::kv::range::Range;
-use crate::locks::Mutex;
-use crate::session::task::SessionHandle;
 use crate::txn::compare::{Compare, Relation};
+use crate::txn::slots::{Slot, SlotKey};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 
 /// The most operations in a list. etcd allows 128 by default; the transaction is nested in another one, and the slot
 /// needs a write.
 const MAX_OPS: usize = 126;
-/// The most concurrent transactions for each client and namespace, and so the most slot keys. Others wait.
-const MAX_SLOTS: usize = 64;
 /// How long the slots remain after the client has gone. If the client is disconnected for longer, it can no longer
 /// determine whether an interrupted transaction ran.
 const SLOTS_TTL: Duration = Duration::from_secs(60);
 /// The minimum time limit for an attempt, unless the deadline is sooner. Repeating is safe, but it has a cost.
 const MIN_ATTEMPT: Duration = Duration::from_secs(1);
-/// The prefix of the slots in the client's namespace.
-const PREFIX: &str = "__once/";
-
 /// A transaction that runs exactly once, even if it is sent several times: see [`Client::once`].
 pub struct Once {
     client: Client,
@@ -252,150 +244,14 @@ fn result_lost() -> Error {
     }
 }
 
-/// The slots of a client, by namespace.
-#[derive(Default)]
-pub(crate) struct Slots(Mutex<HashMap<Bytes, Arc<Pool>>>);
-
-/// The slots of one namespace.
-struct Pool {
-    permits: Arc<Semaphore>,
-    /// Held while a session is being started; other callers wait for it.
-    starting: AsyncMutex<()>,
-    state: Mutex<PoolState>,
-}
-
-#[derive(Default)]
-struct PoolState {
-    /// The session whose lease the slots are attached to. It is not shared with locks, because it is abandoned when a
-    /// slot is missing.
-    session: Option<Arc<SessionHandle>>,
-    free: FreeSlots,
-}
-
-/// The unused slots of a lease.
-#[derive(Default)]
-struct FreeSlots {
-    lease: i64,
-    /// Unused slots, and whether their keys certainly exist.
-    slots: Vec<(u32, bool)>,
-    /// The number of slots.
-    count: u32,
-    /// The number of the latest transaction.
-    latest: u64,
-}
-
-/// A slot reserved for one transaction until it is dropped.
-struct Slot {
-    pool: Arc<Pool>,
-    session: Arc<SessionHandle>,
-    key: SlotKey,
-    _permit: OwnedSemaphorePermit,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct SlotKey {
-    lease: i64,
-    slot: u32,
-    /// The key certainly exists, unless the lease has ended.
-    exists: bool,
-    number: u64,
-}
-
-impl Slots {
-    fn pool(&self, namespace: Bytes) -> Arc<Pool> {
-        let mut pools = self.0.lock();
-        let pool = pools.entry(namespace).or_insert_with(|| {
-            Arc::new(Pool {
-                permits: Arc::new(Semaphore::new(MAX_SLOTS)),
-                starting: AsyncMutex::default(),
-                state: Mutex::default(),
-            })
-        });
-        pool.clone()
-    }
-}
-
-impl Pool {
-    /// # Errors
-    /// The session could not be started. Only the grant of its lease was sent.
-    async fn reserve(&self, client: &Client) -> Result<(Arc<SessionHandle>, SlotKey)> {
-        if let Some(key) = self.take() {
-            return Ok(key);
-        }
-        let _starting = self.starting.lock().await;
-        loop {
-            if let Some(key) = self.take() {
-                return Ok(key);
-            }
-            let session = client.sessions().start(client, SLOTS_TTL).await?;
-            let mut state = self.state.lock();
-            state.free = FreeSlots {
-                lease: session.validity().lease(),
-                ..FreeSlots::default()
-            };
-            state.session = Some(session);
-        }
-    }
-
-    /// Reserves a slot if there is a usable session.
-    fn take(&self) -> Option<(Arc<SessionHandle>, SlotKey)> {
-        let mut state = self.state.lock();
-        let session = state.session.as_ref()?;
-        session.usable().ok()?;
-        let session = session.clone();
-        Some((session, state.free.take()))
-    }
-
-    /// A slot's key is missing, so abandon the session and start another one.
-    fn abandon_session(&self, session: &Arc<SessionHandle>) {
-        let mut state = self.state.lock();
-        if state
-            .session
-            .as_ref()
-            .is_some_and(|now| Arc::ptr_eq(now, session))
-        {
-            state.session = None;
-        }
-    }
-}
-
-impl FreeSlots {
-    fn take(&mut self) -> SlotKey {
-        self.latest += 1;
-        let (slot, exists) = self.slots.pop().unwrap_or_else(|| {
-            self.count += 1;
-            (self.count - 1, false)
-        });
-        SlotKey {
-            lease: self.lease,
-            slot,
-            exists,
-            number: self.latest,
-        }
-    }
-
-    fn release(&mut self, key: SlotKey) {
-        if self.lease == key.lease {
-            self.slots.push((key.slot, key.exists));
-        }
-    }
-}
-
 impl Slot {
     /// # Errors
     /// The session could not be started, or the key could not be created. The transaction was not sent.
     async fn take(client: &Client) -> Result<Slot> {
-        let pool = client.slots().pool(client.keys().key(Bytes::new()));
-        let permit = pool.permits.clone().acquire_owned().await;
-        let permit = permit.expect("the semaphore is never closed");
-        let (session, key) = pool.reserve(client).await?;
-        let mut slot = Slot {
-            pool,
-            session,
-            key,
-            _permit: permit,
-        };
-        if !key.exists {
+        let namespace = client.keys().key(Bytes::new());
+        let start_session = || client.start_session(SLOTS_TTL);
+        let mut slot = client.slots().reserve(namespace, start_session).await?;
+        if !slot.key.exists {
             slot.create_key(client).await?;
             slot.key.exists = true;
         }
@@ -424,23 +280,9 @@ impl Slot {
             sleep(ATTEMPTS.after(failures)).await;
         }
     }
-
-    fn abandon_session(&self) {
-        self.pool.abandon_session(&self.session);
-    }
-}
-
-impl Drop for Slot {
-    fn drop(&mut self) {
-        self.pool.state.lock().free.release(self.key);
-    }
 }
 
 impl SlotKey {
-    fn name(&self) -> Bytes {
-        format!("{PREFIX}{:x}/{:x}", self.lease, self.slot).into()
-    }
-
     /// Wraps `txn` so that it runs only if it has not run before.
     fn guard(&self, txn: &Txn) -> Txn {
         let key = self.name();
@@ -503,26 +345,6 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn slots_are_reused_with_higher_numbers_within_a_lease() {
-        let mut free = FreeSlots {
-            lease: 7,
-            ..FreeSlots::default()
-        };
-        let (first, mut second) = (free.take(), free.take());
-        assert_eq!(
-            [first, second].map(|key| (key.name(), key.number)),
-            [("__once/7/0".into(), 1), ("__once/7/1".into(), 2)]
-        );
-        second.exists = true;
-        free.release(second);
-        let again = free.take();
-        assert_eq!((again.slot, again.number, again.exists), (1, 3, true));
-        // A slot of another lease is not reused.
-        free.release(SlotKey { lease: 6, ..first });
-        assert_eq!(free.take().slot, 2);
-    }
 
     #[test]
     fn a_slot_value_sorts_between_its_number_and_the_next() {

@@ -1,0 +1,76 @@
+//! Counts what happens on a connection, so that its driver knows when to ping and when to yield.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+
+/// Counters that the calls on a connection share with its driver.
+#[derive(Default)]
+pub(super) struct Activity {
+    /// The number of reads from the socket that returned data.
+    reads: AtomicU64,
+    /// Running calls and streams.
+    active: AtomicU32,
+    /// Running calls with a single response.
+    calls: AtomicU32,
+    ended: AtomicBool,
+}
+
+impl Activity {
+    /// Records that data was read from the socket.
+    pub(super) fn record_read(&self) {
+        self.reads.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// A number that changes whenever data arrives.
+    pub(super) fn reads(&self) -> u64 {
+        self.reads.load(Ordering::Relaxed)
+    }
+
+    /// Whether a call or stream is running.
+    pub(super) fn is_in_use(&self) -> bool {
+        self.active.load(Ordering::Relaxed) > 0
+    }
+
+    pub(super) fn end(&self) {
+        self.ended.store(true, Ordering::Release);
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended.load(Ordering::Acquire)
+    }
+
+    /// Counts a running call or stream until the returned guard is dropped.
+    pub(super) fn wait(self: &Arc<Self>) -> Waiting {
+        self.active.fetch_add(1, Ordering::Relaxed);
+        Waiting(self.clone())
+    }
+
+    /// At most one unary call is running.
+    pub(super) fn is_lone(&self) -> bool {
+        self.calls.load(Ordering::Relaxed) <= 1
+    }
+
+    /// Counts a unary call until the returned guard is dropped.
+    pub(super) fn call(&self) -> Calling<'_> {
+        self.calls.fetch_add(1, Ordering::Relaxed);
+        Calling(self)
+    }
+}
+
+/// Counts a running call or stream.
+pub(super) struct Waiting(Arc<Activity>);
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.0.active.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Counts a running unary call.
+pub(super) struct Calling<'a>(&'a Activity);
+
+impl Drop for Calling<'_> {
+    fn drop(&mut self) {
+        self.0.calls.fetch_sub(1, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,90 @@
+//! The deletions that the watches of a client's lock queues have reported. `queue_watch` writes them, and waiting locks
+//! read them.
+
+use std::collections::{HashMap, VecDeque};
+
+use bytes::Bytes;
+use tokio::sync::watch::Receiver;
+
+use super::turn::{Ahead, Deletion, Place};
+use crate::error::{Error, Kind, Result};
+use crate::locks::Mutex;
+use crate::namespace::Namespace;
+
+/// The deletions to remember. A lock that misses one reads the queue again.
+const MAX_DELETIONS: usize = 64;
+
+/// The watches of a client's queues.
+#[derive(Default)]
+pub(crate) struct QueueWatches(pub(super) Mutex<HashMap<Queue, Receiver<Log>>>);
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Queue {
+    pub(super) namespace: Namespace,
+    pub(super) prefix: Bytes,
+    pub(super) requires_leader: bool,
+}
+
+/// What a watch has reported.
+pub(super) enum Log {
+    /// The server has not created it yet.
+    Starting,
+    /// `latest` holds all deletions after the revision `since`.
+    Watching {
+        since: i64,
+        latest: VecDeque<Deletion>,
+    },
+    Failed(Error),
+}
+
+/// Reports a queue's deletions to one lock.
+pub(super) struct Deletions(pub(super) Receiver<Log>);
+
+impl Deletions {
+    /// Waits for the next deletion and returns the place after it.
+    ///
+    /// # Errors
+    /// The watch could not be created, or has ended.
+    pub(super) async fn next(&mut self, ahead: Ahead) -> Result<Place> {
+        let revision = ahead.revision;
+        // An error means that the watch ended because no lock seemed to need it.
+        let Ok(log) = self.0.wait_for(|log| log.has_news(revision)).await else {
+            return Ok(Place::Unknown);
+        };
+        match &*log {
+            Log::Watching { since, latest } if *since <= revision => {
+                let later = latest.iter().filter(|it| it.revision > revision);
+                Ok(ahead.after(later))
+            }
+            Log::Failed(error) if !matches!(error.kind, Kind::Compacted | Kind::FutureRevision) => {
+                Err(error.clone())
+            }
+            // Some deletions are missing, but the keys that are left tell as much.
+            _ => Ok(Place::Unknown),
+        }
+    }
+}
+
+impl Log {
+    /// Whether there is more to learn for a lock that knows the queue at `revision`.
+    fn has_news(&self, revision: i64) -> bool {
+        match self {
+            Log::Starting => false,
+            Log::Watching { since, latest } => {
+                *since > revision || latest.back().is_some_and(|last| last.revision > revision)
+            }
+            Log::Failed(_) => true,
+        }
+    }
+
+    pub(super) fn add(&mut self, deletion: Deletion) {
+        if let Log::Watching { since, latest } = self {
+            latest.push_back(deletion);
+            if latest.len() > MAX_DELETIONS
+                && let Some(forgotten) = latest.pop_front()
+            {
+                *since = forgotten.revision;
+            }
+        }
+    }
+}

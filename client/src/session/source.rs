@@ -1,0 +1,50 @@
+//! Chooses the session of a lock, an election or a registration.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Session;
+use super::task::SessionHandle;
+use crate::channel::Boxed;
+use crate::client::Client;
+use crate::error::Result;
+
+/// The default TTL. If a holder dies, other clients wait this long; a holder that loses its connection keeps its locks
+/// for almost this long.
+pub(crate) const DEFAULT_TTL: Duration = Duration::from_secs(10);
+
+/// The session to use for a lock, an election or a registration.
+#[derive(Clone)]
+pub(crate) enum SessionSource {
+    /// The client's shared session with this TTL.
+    Shared(Duration),
+    /// A session of the user.
+    Own(Session),
+}
+
+impl Default for SessionSource {
+    fn default() -> SessionSource {
+        SessionSource::Shared(DEFAULT_TTL)
+    }
+}
+
+impl SessionSource {
+    /// Returns the session, starting it if necessary. Fails if the user's own session is lost.
+    pub(crate) fn handle<'a>(
+        &'a self,
+        client: &'a Client,
+    ) -> Boxed<'a, Result<Arc<SessionHandle>>> {
+        Box::pin(async move {
+            match self {
+                SessionSource::Shared(ttl) => {
+                    let (channel, call) = (client.channel(), client.call_options());
+                    client.sessions().shared(channel, call, *ttl).await
+                }
+                SessionSource::Own(session) => {
+                    session.handle().usable()?;
+                    Ok(session.handle().clone())
+                }
+            }
+        })
+    }
+}
