@@ -14,10 +14,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::auth::{PeerPort, Tokens};
+use crate::change_queue::ChangeQueue;
 use crate::header::Headers;
 use crate::leader_request;
 use crate::lease::Lessor;
-use crate::member_changes::ChangeQueue;
 use crate::watch::Publisher;
 
 /// Receives the events of consensus and passes them to the other parts of the member.

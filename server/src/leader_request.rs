@@ -16,9 +16,9 @@ use keystead_raft::{Consensus, MemberChange};
 use keystead_state::Refusal;
 use prost::Message;
 
+use crate::change_queue::ChangeQueue;
 use crate::error::{Code, GrpcStatus};
 use crate::lease::{Lessor, Remaining, Renewal};
-use crate::member_changes::ChangeQueue;
 
 /// Answers a request of another member. Returns None if this member does not lead or does not know
 /// the request.

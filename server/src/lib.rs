@@ -17,6 +17,7 @@ macro_rules! failpoint {
 mod apply_observer;
 pub mod auth;
 pub mod budget;
+mod change_queue;
 mod compactor;
 pub mod config;
 mod corruption;

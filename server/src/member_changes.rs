@@ -2,54 +2,16 @@
 
 use std::sync::Arc;
 
-use keystead_proto::etcdserverpb::Member;
 use keystead_raft::MemberChange;
 use keystead_state::Refusal;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
+use crate::change_queue::{Changed, QueuedChange};
 use crate::error::GrpcStatus;
 use crate::leader_request;
 use crate::local_member::LocalMember;
 
-/// The most changes of other members that may wait in the queue.
-const MAX_QUEUED: usize = 16;
-
-type Changed = Result<Vec<Member>, GrpcStatus>;
-
-/// Queues changes that other members forward to this one.
-#[derive(Clone)]
-pub(crate) struct ChangeQueue(mpsc::Sender<QueuedChange>);
-
-/// A change that another member has forwarded.
-pub(crate) struct QueuedChange {
-    change: MemberChange,
-    answer: oneshot::Sender<Changed>,
-}
-
-/// Creates the queue. [`apply_queued`] takes the receiver.
-pub(crate) fn channel() -> (ChangeQueue, mpsc::Receiver<QueuedChange>) {
-    let (sender, receiver) = mpsc::channel(MAX_QUEUED);
-    (ChangeQueue(sender), receiver)
-}
-
-impl ChangeQueue {
-    /// Makes this member apply a change, if it leads.
-    ///
-    /// # Errors
-    /// The reason for the refusal, or an error after which the change may have been made.
-    pub(crate) async fn submit(&self, change: MemberChange) -> Changed {
-        let (answer, answered) = oneshot::channel();
-        let queued = QueuedChange { change, answer };
-        self.0
-            .try_send(queued)
-            .map_err(|_| Refusal::TooManyRequests)?;
-        answered
-            .await
-            .unwrap_or_else(|_| Err(Refusal::Stopped.into()))
-    }
-}
-
-/// Applies queued changes until the last [`ChangeQueue`] is dropped.
+/// Applies queued changes until the last sender is dropped.
 pub(crate) async fn apply_queued(
     member: Arc<LocalMember>,
     mut queue: mpsc::Receiver<QueuedChange>,

@@ -24,6 +24,7 @@ use tokio::time::MissedTickBehavior;
 use crate::apply_observer::ApplyObserver;
 use crate::auth::{Passwords, PeerPort, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
+use crate::change_queue;
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::header::Headers;
 use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations, RunningClock};
@@ -182,7 +183,7 @@ impl RunningMember {
         lessor.set_paused(true);
         let (interrupt, interruptions) = watch::channel(());
         let (removed, was_removed) = watch::channel(false);
-        let (changes, queued_changes) = member_changes::channel();
+        let (changes, queued_changes) = change_queue::channel();
         let (publisher, hub_queues) = Publisher::new(shard_count(&config));
         let tokens = Arc::new(Tokens::new(&config.tokens));
         let observer = Arc::new(ApplyObserver {

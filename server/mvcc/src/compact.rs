@@ -210,7 +210,7 @@ impl Flusher {
         for revisions in step.superseded.chunks(REMOVALS_AHEAD) {
             is_cold = is_cold || read_ahead::has_waited();
             if is_cold {
-                read_ahead::removals(&env.snapshot()?, revisions);
+                read_ahead::removals(env.snapshot()?.page_tree(), revisions);
             }
             for &revision in revisions {
                 deleted += u64::from(txn.remove(revision)?);

@@ -401,7 +401,7 @@ impl Snapshot {
             if before.replace(revision).is_some_and(|it| it >= revision) {
                 return Err(self.damaged(revision));
             }
-            ahead.reach(self, revision, value.len());
+            ahead.reach(|| self.page_tree(), revision, value.len());
             let (header, payload) =
                 Header::decode(revision, value).map_err(|_| self.damaged(revision))?;
             if !each(revision, header, payload)? {

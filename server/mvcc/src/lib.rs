@@ -17,6 +17,7 @@ macro_rules! failpoint {
 
 mod checkpoint;
 mod checkpoint_state;
+mod cold;
 mod compact;
 mod compaction_hash;
 mod counters;
@@ -38,6 +39,7 @@ mod options;
 mod pacing;
 mod page_cache;
 mod page_tree;
+mod query;
 mod read;
 mod read_ahead;
 mod read_view;
@@ -64,7 +66,8 @@ pub use new_store::NewStore;
 pub use open::{OpenError, Opened};
 pub use options::Options;
 pub use page_cache::without_waiting;
-pub use read::{HashKv, Page, Query, Read, ReadError, Sizes};
+pub use query::{HashKv, Page, Query, ReadError, Sizes};
+pub use read::Read;
 pub use revision::{Meta, Revision, Version};
 pub use row::{DamagedRow, Row};
 pub use scan::Scan;

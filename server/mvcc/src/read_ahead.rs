@@ -7,8 +7,7 @@
 use std::cell::Cell;
 
 use crate::Revision;
-use crate::env::Snapshot;
-use crate::page_tree::{Asked, Wanted};
+use crate::page_tree::{Asked, PageTree, Wanted};
 
 /// How far a scan reads ahead. More would not make it faster, and a sync of the Raft log would queue behind it.
 const WINDOW_BYTES: u64 = 2 << 20;
@@ -31,19 +30,19 @@ pub(crate) fn has_waited() -> bool {
 }
 
 /// Asks for the rows of `revisions`.
-pub(crate) fn rows(snapshot: &Snapshot, revisions: &[Revision]) {
-    scattered(snapshot, revisions, u64::MAX);
+pub(crate) fn rows(tree: Option<PageTree<'_>>, revisions: &[Revision]) {
+    scattered(tree, revisions, u64::MAX);
 }
 
 /// Asks for the pages that LMDB reads to remove the rows of `revisions`. Of a large row that is only the first.
-pub(crate) fn removals(snapshot: &Snapshot, revisions: &[Revision]) {
-    scattered(snapshot, revisions, 1);
+pub(crate) fn removals(tree: Option<PageTree<'_>>, revisions: &[Revision]) {
+    scattered(tree, revisions, 1);
 }
 
-fn scattered(snapshot: &Snapshot, revisions: &[Revision], pages_per_row: u64) {
+fn scattered(tree: Option<PageTree<'_>>, revisions: &[Revision], pages_per_row: u64) {
     let mut spans: Vec<_> = revisions.iter().map(|&it| it..=it).collect();
     spans.sort_unstable_by_key(|span| *span.start());
-    if let Some(tree) = snapshot.page_tree() {
+    if let Some(tree) = tree {
         tree.ask(&Wanted {
             spans: &spans,
             max_leaves: tree.pages_in(ROWS_BYTES),
@@ -54,8 +53,7 @@ fn scattered(snapshot: &Snapshot, revisions: &[Revision], pages_per_row: u64) {
 }
 
 /// Asks for one window of the rows from `from` to `upto`.
-fn window(snapshot: &Snapshot, from: Revision, upto: Revision) -> Option<Asked> {
-    let tree = snapshot.page_tree()?;
+fn window(tree: PageTree<'_>, from: Revision, upto: Revision) -> Option<Asked> {
     tree.ask(&Wanted {
         spans: &[from..=upto],
         max_leaves: tree.leaves_in(WINDOW_BYTES),
@@ -83,7 +81,12 @@ impl ScanAhead {
     }
 
     /// Call it when the walk has found a row of `bytes`, before it reads them.
-    pub(crate) fn reach(&mut self, snapshot: &Snapshot, revision: Revision, bytes: usize) {
+    pub(crate) fn reach<'a>(
+        &mut self,
+        tree: impl FnOnce() -> Option<PageTree<'a>>,
+        revision: Revision,
+        bytes: usize,
+    ) {
         let is_due = match self.next {
             Some(next) => revision >= next,
             None => {
@@ -96,7 +99,7 @@ impl ScanAhead {
             }
         };
         if is_due {
-            let asked = window(snapshot, revision, self.upto);
+            let asked = tree().and_then(|tree| window(tree, revision, self.upto));
             self.next = Some(asked.and_then(|asked| asked.next).unwrap_or(END));
         }
     }

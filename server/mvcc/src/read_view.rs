@@ -7,7 +7,7 @@
 use parking_lot::RwLockReadGuard;
 
 use crate::index::{Cursor, KeyRange};
-use crate::read::meta_of;
+use crate::query::meta_of;
 use crate::shared::{KEYS_PER_LOCK, Shared, State};
 use crate::{Meta, Page, Query, ReadError, Revision, Row};
 

@@ -4,7 +4,7 @@
 
 use crate::index::{Cursor, KeyRange};
 use crate::page_cache::may_wait;
-use crate::read::meta_of;
+use crate::query::meta_of;
 use crate::read_view::ReadView;
 use crate::shared::KEYS_PER_LOCK;
 use crate::{Meta, ReadError, Revision, Row};

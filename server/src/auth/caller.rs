@@ -1,13 +1,9 @@
-//! Finds out who makes a call. While authentication is off, this costs one atomic load.
+//! The client that makes a call, and the check of its permissions.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use keystead_proto::internal::Record;
 use keystead_state::{self as state, Auth, Reader, Refusal};
-
-use crate::local_member::LocalMember;
-use crate::net::grpc::Metadata;
 
 /// The client that makes a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,102 +76,5 @@ impl Caller {
             revision if revision == auth.revision() => Ok(()),
             _ => Err(Refusal::OldAuthRevision),
         })
-    }
-}
-
-impl LocalMember {
-    /// Identifies the caller. Returns None if the token may come from a log entry that is not
-    /// applied here yet. Then [`LocalMember::caller`] must wait for it.
-    pub(crate) fn caller_now(&self, metadata: &Metadata) -> Option<Result<Caller, Refusal>> {
-        if !self.reader.auth_enabled() {
-            return Some(Ok(Caller::AuthDisabled));
-        }
-        let Some(token) = metadata.token.as_deref() else {
-            return Some(Ok(self.certified(metadata)));
-        };
-        let applied = self.consensus.applied();
-        let found = self.tokens.read(token, self.reader.auth().revision());
-        match (found, self.tokens.known_from(token)) {
-            (Some(caller), _) => Some(Ok(caller)),
-            (None, Some(position)) if position > applied => None,
-            (None, _) => Some(Err(Refusal::InvalidAuthToken)),
-        }
-    }
-
-    /// Returns the user that the client's certificate names, if certificates name users.
-    fn certified(&self, metadata: &Metadata) -> Caller {
-        let name = metadata.common_name.as_ref();
-        // As in etcd, a certificate without a common name identifies a user without a name, who may do what every user may.
-        match name.filter(|_| self.config.users_from_certificates) {
-            Some(name) => Caller::User {
-                name: name.clone(),
-                auth_revision: self.reader.auth().revision(),
-            },
-            None => Caller::Anonymous,
-        }
-    }
-
-    /// Identifies the caller. If the token is unknown, it first waits until all pending entries are
-    /// applied. etcd waits for an unknown token until the client gives up.
-    ///
-    /// # Errors
-    /// [`Refusal::InvalidAuthToken`], and the errors of a read barrier.
-    pub(crate) async fn caller(&self, metadata: &Metadata) -> Result<Caller, Refusal> {
-        if let Some(caller) = self.caller_now(metadata) {
-            return caller;
-        }
-        self.consensus.read_barrier().await?;
-        self.caller_now(metadata)
-            .unwrap_or(Err(Refusal::InvalidAuthToken))
-    }
-
-    /// Waits until this member has been current at least once since it started.
-    ///
-    /// A restarted member serves at once, but its users and roles may be out of date, or
-    /// authentication may still have been off. Permissions granted from such data must not last, as
-    /// those of a watch would, and must not affect other members. etcd serves no client before this
-    /// point.
-    ///
-    /// # Errors
-    /// The errors of a read barrier.
-    pub(crate) async fn once_current(&self) -> Result<(), Refusal> {
-        if !self.was_current.load(Ordering::Acquire) {
-            self.consensus.read_barrier().await?;
-            self.was_current.store(true, Ordering::Release);
-        }
-        Ok(())
-    }
-
-    /// Identifies the caller of a method that every logged-in user may call.
-    ///
-    /// # Errors
-    /// [`Refusal::InvalidAuthToken`], [`Refusal::UserNameEmpty`].
-    pub(crate) async fn require_user(&self, metadata: &Metadata) -> Result<Caller, Refusal> {
-        let caller = self.caller(metadata).await?;
-        caller.permit(&self.reader, Auth::permit_user)?;
-        Ok(caller)
-    }
-
-    /// Identifies the caller of a method that only root may call.
-    ///
-    /// # Errors
-    /// Those of [`LocalMember::require_user`], [`Refusal::UserNotFound`], [`Refusal::PermissionDenied`].
-    pub(crate) async fn require_root(&self, metadata: &Metadata) -> Result<Caller, Refusal> {
-        let caller = self.caller(metadata).await?;
-        caller.permit(&self.reader, |auth, caller| auth.permit_admin(caller.user))?;
-        Ok(caller)
-    }
-
-    /// Like [`LocalMember::require_root`], for methods that affect other members and whose permissions
-    /// are not checked again later.
-    ///
-    /// # Errors
-    /// Those of [`LocalMember::once_current`] and [`LocalMember::require_root`].
-    pub(crate) async fn require_root_for_all(
-        &self,
-        metadata: &Metadata,
-    ) -> Result<Caller, Refusal> {
-        self.once_current().await?;
-        self.require_root(metadata).await
     }
 }

@@ -3,6 +3,7 @@
 
 mod algorithm;
 mod caller;
+mod identify;
 mod jwt;
 mod keys;
 mod password;

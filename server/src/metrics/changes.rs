@@ -3,7 +3,6 @@
 use keystead_counters::SharedCounter;
 
 use super::families::Families;
-use crate::local_member::LocalMember;
 
 /// The counters of all streams.
 #[derive(Default)]
@@ -13,8 +12,7 @@ pub(crate) struct ChangeStreams {
     pub(crate) gaps: SharedCounter,
 }
 
-pub(super) fn collect(member: &LocalMember, families: &mut Families) {
-    let (streams, lags) = (&member.metrics.changes, member.consensus.tail_lags());
+pub(super) fn collect(streams: &ChangeStreams, lags: Vec<u64>, families: &mut Families) {
     families.gauge(
         "keystead_changes_streams",
         "Backups and standbys that read this member's log.",

@@ -15,6 +15,7 @@ mod memory;
 mod network;
 mod process;
 mod queues;
+mod render;
 mod server;
 mod shard;
 mod slow_request;
@@ -26,20 +27,16 @@ use std::sync::Arc;
 use keystead_counters::{Histogram, doubling};
 
 use crate::lease::Lessor;
-use crate::local_member::LocalMember;
 use crate::rpc::Rpc;
 use changes::ChangeStreams;
-use families::Families;
 use health::HealthChecks;
 
 pub use call_meter::ClientMeter;
 pub(crate) use call_meter::{CallMeter, ReceivedMeter};
 #[cfg(test)]
 pub(crate) use calls::ShardCalls;
+pub use render::{CONTENT_TYPE, render};
 pub(crate) use shard::ShardMetrics;
-
-/// The content type of the text from [`render`].
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
 /// Buckets from 10 ms to 164 s.
 static HASHES: [u64; 15] = doubling(10_000_000);
@@ -87,29 +84,4 @@ impl Metrics {
     fn sum(&self, count: impl Fn(&ShardMetrics) -> u64) -> u64 {
         self.shards.iter().map(|shard| count(shard)).sum()
     }
-}
-
-/// Returns the text of `/metrics`. It takes about a millisecond and only briefly holds locks that
-/// writes need.
-pub fn render(member: &LocalMember) -> String {
-    let mut families = Families::default();
-    let calls: Vec<_> = member
-        .metrics
-        .shards
-        .iter()
-        .map(|shard| shard.calls.clone())
-        .collect();
-    calls::collect(&calls, &mut families);
-    server::collect(member, &calls, &mut families);
-    store::collect(member, &calls, &mut families);
-    lease::collect(member.metrics.lessor.metrics(), &mut families);
-    network::collect(member, &mut families);
-    health::collect(&member.metrics.health, &mut families);
-    queues::collect(member, &mut families);
-    memory::collect(&member.budget, &mut families);
-    disks::collect(member, &mut families);
-    changes::collect(member, &mut families);
-    standby::collect(member, &mut families);
-    process::collect(&mut families);
-    families.text()
 }

@@ -8,17 +8,22 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use keystead_tls::{AcceptedSocket, Handshakes, Socket};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::listener::{Bound, Listener};
-use super::shard::{self, Connections};
-use super::{Traffic, rejection};
+use super::{Traffic, rejection, thread};
 use crate::config::Encryption;
 use crate::task::boxed;
 
 /// The pause after a failed accept, when files or memory have run out.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
+
+/// Sends accepted connections to a shard.
+pub(super) type Connections = mpsc::UnboundedSender<NewConnection>;
+
+/// A connection, what its port serves, and its permit, which limits the number of open connections.
+pub(super) type NewConnection = (AcceptedSocket, Traffic, OwnedSemaphorePermit);
 
 /// Starts the thread that accepts connections until the member stops.
 pub(super) fn start(
@@ -29,7 +34,7 @@ pub(super) fn start(
     stopping: watch::Receiver<bool>,
 ) -> io::Result<JoinHandle<()>> {
     let permits = Arc::new(Semaphore::new(connections.min(Semaphore::MAX_PERMITS)));
-    shard::spawn("acceptor".to_owned(), move |runtime| {
+    thread::spawn("acceptor".to_owned(), move |runtime| {
         runtime.block_on(accept_all(
             ports,
             shards,

@@ -34,7 +34,10 @@ use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
 use super::socket::{Client, ClientSocket};
 use super::stall_guard::{STALLED, StallGuard};
-use super::{ConnectionLimits, HEADERS_BYTES, Handler, Traffic, http1, http2, rejection};
+use super::{
+    ConnectionLimits, HEADERS_BYTES, Handler, SMALL_FRAMES_BUDGET_BYTES, Traffic, http1, http2,
+    rejection,
+};
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 use crate::task::spawn_local;
@@ -51,9 +54,6 @@ const MAX_STREAMS: u32 = 1 << 16;
 /// Streams that a client may open and reset before the server looks at them. etcd's clients cancel
 /// streams by the ten thousand, and h2's default limit would close their connections.
 const RESET_STREAMS: usize = 1 << 17;
-/// h2 closes a connection with too many small unread frames, counting 256 bytes for each.
-/// Keepalives and watch requests are such frames.
-pub(super) const SMALL_FRAMES_BUDGET_BYTES: usize = 64 << 20;
 /// How long a client may take to send its first bytes, and then for the HTTP/2 handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 const NO_HANDSHAKE: &str = "the client connected and did not begin to speak HTTP in time";
@@ -115,10 +115,11 @@ async fn detect_and_serve(
         Ok(Err(_)) => return,
         Err(_) => return rejection::connection(remote, &NO_HANDSHAKE),
     };
+    let services = || loopback(limits.clone(), handler.clone(), stopping.clone());
     match (protocol, traffic) {
         (Protocol::Http1, Traffic::All | Traffic::Http | Traffic::Metrics) => {
             if let Err(error) =
-                http1::serve(socket, traffic, client, limits, handler, stopping).await
+                http1::serve(socket, traffic, client, services(), handler, stopping).await
             {
                 rejection::connection(remote, &error);
             }
@@ -126,17 +127,14 @@ async fn detect_and_serve(
         (Protocol::Tls, _) => {
             rejection::connection(remote, &"the client uses TLS, and this address does not");
             // TLS libraries recognize HTTP's status 400, and tell their user what is wrong.
-            let _refused = http1::serve(socket, traffic, client, limits, handler, stopping).await;
+            let _refused =
+                http1::serve(socket, traffic, client, services(), handler, stopping).await;
         }
         (Protocol::Http2, Traffic::All | Traffic::Http | Traffic::Metrics) if client.encrypted => {
             let plain = PlainHttp {
                 traffic,
                 client: client.clone(),
-                services: Rc::new(Loopback::new(
-                    limits.clone(),
-                    handler.clone(),
-                    stopping.clone(),
-                )),
+                services: services(),
             };
             serve_http2(socket, client, Some(plain), limits, handler, stopping).await;
         }
@@ -160,8 +158,25 @@ async fn detect_and_serve(
     }
 }
 
+/// The connection through which the gateway calls the services for one client.
+fn loopback(
+    limits: Rc<ConnectionLimits>,
+    handler: Rc<impl Handler>,
+    stopping: watch::Receiver<bool>,
+) -> Rc<Loopback> {
+    Rc::new(Loopback::new(limits.clone(), move |socket| {
+        let (limits, handler, stopping) = (limits.clone(), handler.clone(), stopping.clone());
+        // As in etcd, the common name in a client's certificate does not identify a user here.
+        let client = Client {
+            is_gateway: true,
+            ..Client::default()
+        };
+        spawn_local(serve_http2(socket, client, None, limits, handler, stopping));
+    }))
+}
+
 /// Serves an HTTP/2 connection until it ends.
-pub(super) async fn serve_http2(
+async fn serve_http2(
     socket: ClientSocket,
     client: Client,
     plain_http: Option<PlainHttp>,
@@ -215,7 +230,7 @@ fn log_refused_stream(remote: Option<SocketAddr>, code: Reason) {
 }
 
 /// Serves the requests of an HTTP/2 connection that are not gRPC calls.
-pub(super) struct PlainHttp {
+struct PlainHttp {
     /// [`Traffic::Http`] and [`Traffic::Metrics`] serve no gRPC.
     traffic: Traffic,
     client: Client,

@@ -21,7 +21,7 @@ use tokio_tungstenite::tungstenite;
 use super::http_request::{HttpRequest, RequestBody, ResponseBody, WebSocketCall};
 use super::loopback::Loopback;
 use super::socket::{Client, ClientSocket};
-use super::{ConnectionLimits, HEADERS_BYTES, Handler, Traffic, websocket};
+use super::{HEADERS_BYTES, Handler, Traffic, websocket};
 
 /// How long a client may take to send a request's headers, and how long a connection may be idle
 /// between two requests. Clients reuse connections that were idle for up to 90 s. With a shorter
@@ -52,12 +52,11 @@ pub(super) async fn serve(
     socket: ClientSocket,
     traffic: Traffic,
     client: Client,
-    limits: Rc<ConnectionLimits>,
+    services: Rc<Loopback>,
     handler: Rc<impl Handler>,
     mut stopping: watch::Receiver<bool>,
 ) -> Result<(), Invalid> {
-    let drain = limits.drain;
-    let services = Rc::new(Loopback::new(limits, handler.clone(), stopping.clone()));
+    let drain = services.limits.drain;
     let upgrade = Upgrade::default();
     let service = service_fn(|request: Request<Incoming>| {
         let (mut head, body) = request.into_parts();

@@ -11,12 +11,11 @@ use bytes::Bytes;
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use http::{HeaderMap, Request};
 use keystead_state::Refusal;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::OnceCell;
 
-use super::connection::{SMALL_FRAMES_BUDGET_BYTES, serve_http2};
 use super::grpc::{Closed, Incoming, Outgoing, ROLE};
-use super::socket::{Client, ClientSocket};
-use super::{ConnectionLimits, Handler};
+use super::socket::ClientSocket;
+use super::{ConnectionLimits, SMALL_FRAMES_BUDGET_BYTES};
 use crate::budget::{Budget, Pool, Reservation, SMALL_ANSWER_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::task::spawn_local;
@@ -33,7 +32,7 @@ pub struct Loopback {
     /// Starts a task that serves the other end of the pipe.
     serve: Box<dyn Fn(ClientSocket)>,
     requests: OnceCell<SendRequest<Bytes>>,
-    limits: Rc<ConnectionLimits>,
+    pub(super) limits: Rc<ConnectionLimits>,
 }
 
 /// Sends the requests of one call. Dropping it before [`Requests::finish`] resets the call.
@@ -67,23 +66,12 @@ pub struct Received {
 impl Loopback {
     pub(super) fn new(
         limits: Rc<ConnectionLimits>,
-        handler: Rc<impl Handler>,
-        stopping: watch::Receiver<bool>,
+        serve: impl Fn(ClientSocket) + 'static,
     ) -> Self {
-        let own_limits = limits.clone();
-        let serve = move |socket| {
-            let (limits, handler, stopping) = (limits.clone(), handler.clone(), stopping.clone());
-            // As in etcd, the common name in a client's certificate does not identify a user here.
-            let client = Client {
-                is_gateway: true,
-                ..Client::default()
-            };
-            spawn_local(serve_http2(socket, client, None, limits, handler, stopping));
-        };
         Self {
             serve: Box::new(serve),
             requests: OnceCell::new(),
-            limits: own_limits,
+            limits,
         }
     }
 

@@ -24,6 +24,7 @@ pub(crate) mod rejection;
 mod shard;
 mod socket;
 mod stall_guard;
+mod thread;
 mod websocket;
 
 #[cfg(test)]
@@ -50,6 +51,9 @@ pub use shard::{Shards, StartShards};
 
 /// The most bytes in the headers of a request, in either version of HTTP: the limit of Go's server.
 const HEADERS_BYTES: usize = (1 << 20) + 4096;
+/// h2 closes a connection with too many small unread frames, counting 256 bytes for each.
+/// Keepalives and watch requests are such frames.
+const SMALL_FRAMES_BUDGET_BYTES: usize = 64 << 20;
 
 /// Executes the calls and HTTP requests of one shard.
 pub trait Handler: 'static {

@@ -4,20 +4,16 @@
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
-use keystead_tls::{AcceptedSocket, Handshakes};
-use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
+use keystead_tls::Handshakes;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use super::acceptor::{self, NewConnection};
 use super::listener::Bound;
-use super::{ConnectionLimits, Handler, Traffic, acceptor, connection};
+use super::{ConnectionLimits, Handler, Traffic, connection, thread};
 use crate::task::boxed;
-
-/// The stack of a thread. The gateway needs up to 2 MiB for the deepest transaction in a build that is
-/// not optimised. Only the pages that are used take memory.
-const STACK_BYTES: usize = 8 << 20;
 
 /// The running shards and the acceptor.
 pub struct Shards {
@@ -40,12 +36,6 @@ pub struct StartShards<F> {
     pub stopping: watch::Receiver<bool>,
 }
 
-/// Sends accepted connections to a shard.
-pub(super) type Connections = mpsc::UnboundedSender<NewConnection>;
-
-/// A connection, what its port serves, and its permit, which limits the number of open connections.
-pub(super) type NewConnection = (AcceptedSocket, Traffic, OwnedSemaphorePermit);
-
 impl<F, H> StartShards<F>
 where
     F: Fn(usize) -> H + Send + Sync + 'static,
@@ -65,7 +55,7 @@ where
             senders.push(sender);
             let (limits, handler, stopping) =
                 (self.limits.clone(), handler.clone(), self.stopping.clone());
-            threads.push(spawn(format!("shard-{index}"), move |runtime| {
+            threads.push(thread::spawn(format!("shard-{index}"), move |runtime| {
                 runtime.block_on(async move {
                     serve(accepted, limits, Rc::new(handler(index)), stopping).await
                 });
@@ -91,30 +81,6 @@ impl Shards {
             }
         }
     }
-}
-
-/// Starts a thread with its own runtime. The runtime never leaves the thread, so it can run local
-/// tasks without a `LocalSet`, which would add a second scheduler.
-pub(super) fn spawn(
-    name: String,
-    run: impl FnOnce(LocalRuntime) + Send + 'static,
-) -> io::Result<JoinHandle<()>> {
-    let (built, outcome) = std::sync::mpsc::channel();
-    let thread = thread::Builder::new().name(name).stack_size(STACK_BYTES);
-    let thread = thread.spawn(move || {
-        let runtime = Builder::new_current_thread()
-            .enable_all()
-            .thread_stack_size(STACK_BYTES)
-            .build_local(LocalOptions::default());
-        match runtime {
-            // This send fails only if the starting thread has ended.
-            Ok(runtime) if built.send(Ok(())).is_ok() => run(runtime),
-            Ok(_) => {}
-            Err(error) => drop(built.send(Err(error))),
-        }
-    })?;
-    let started = outcome.recv().map_err(io::Error::other)?;
-    started.map(|()| thread)
 }
 
 async fn serve(

@@ -5,8 +5,9 @@ use std::path::Path;
 use bytes::Bytes;
 use keystead_proto::internal::{CopiedLease, CopiedRow};
 
+use super::file_error::{FileError, FileProblem};
 use super::progress::Progress;
-use super::source::{FileError, FileProblem, Source};
+use super::source::Source;
 
 /// The state at the end of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,8 +9,9 @@ use tokio::sync::mpsc;
 
 use super::bolt::Damage;
 use super::buckets::FileRow;
+use super::file_error::FileProblem;
 use super::progress::Progress;
-use super::source::{FileProblem, Source};
+use super::source::Source;
 
 /// A file whose history continues that of a store.
 pub(crate) struct Difference {

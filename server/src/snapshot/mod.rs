@@ -9,7 +9,7 @@
 //! cut      file ─► bolt ─► buckets ─► where its history ends   backups and standbys
 //! compare  file ─► bolt ─► buckets ─► what a store lacks        a standby, through `difference`
 //! ```
-//! `bolt` knows pages, `buckets` etcd's records, `source` what may be wrong with a file. Everything here blocks.
+//! `bolt` knows pages, `buckets` etcd's records, `file_error` what may be wrong with a file. Everything here blocks.
 
 mod adopt;
 mod bolt;
@@ -17,6 +17,7 @@ mod buckets;
 mod cut;
 mod difference;
 mod etcd_log;
+mod file_error;
 mod progress;
 mod replaced;
 mod replay;
@@ -29,10 +30,10 @@ mod unlinked_file;
 pub(crate) use adopt::adopt;
 pub use cut::{FileCut, cut, rows_at};
 pub(crate) use difference::{Difference, DifferenceError};
+pub use file_error::{FileError, FileProblem};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};
 pub use restore::{Restore, RestoreError, Restored, check_member, restore};
 pub(crate) use save::Snapshot;
-pub use source::{FileError, FileProblem};
 pub use status::{FileStatus, status};
 pub use unlinked_file::UnlinkedFile;

@@ -23,9 +23,10 @@ use keystead_state::timeline::is_fence;
 use keystead_storage::data_dir::{DataDirError, RestoredDir};
 
 use super::buckets::{Buckets, Facts, FileRow};
+use super::file_error::{FileError, FileProblem};
 use super::progress::Progress;
 use super::replaced::{Changes, Replaced};
-use super::source::{FileError, FileProblem, Source};
+use super::source::Source;
 use crate::config::Config;
 
 /// How many bytes of rows one transaction writes. LMDB keeps them in memory until the commit.

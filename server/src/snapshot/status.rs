@@ -6,9 +6,10 @@ use std::path::Path;
 use keystead_checksum::crc32c_append;
 
 use super::buckets::{FileRow, bucket};
+use super::file_error::{FileError, FileProblem};
 use super::progress::Progress;
 use super::replaced::Changes;
-use super::source::{FileError, FileProblem, Source};
+use super::source::Source;
 
 /// The contents of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use super::event::key_of;
 use super::history::History;
-use super::hub::{Core, Hit};
+use super::hub_state::{Core, Hit};
 use super::message::Head;
 use super::registry::Registry;
 use super::round::{Payment, Round, RoundRead, Stuck};

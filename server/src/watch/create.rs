@@ -1,7 +1,7 @@
 //! Creates and cancels watchers: chooses ids and start revisions, and refuses with etcd's texts.
 
 use super::history::History;
-use super::hub::{Core, Watcher};
+use super::hub_state::{Core, Watcher};
 use super::key_range::{EmptyRange, KeyRange};
 use super::message::Head;
 

@@ -23,69 +23,20 @@
 //! event <= P precedes it in the send buffer.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Waker;
 
-use keystead_mvcc::Row;
 use slab::Slab;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 
-use super::event::{Events, key_of};
-use super::history::{History, PreviousVersions};
+use super::event::Events;
+use super::history::History;
 use super::hub_queue::{HubQueue, Pending};
+use super::hub_state::{Core, HeaderBytes, Headers, Limits};
 use super::metrics::WatchMetrics;
-use super::queued_messages::Messages;
 use super::registry::Registry;
-use super::round::{Payment, Round, Stuck};
-use super::send_buffer::{HeaderBytes, HeaderRevision, Source};
 use super::shared_events::SharedEvents;
-use super::stream::Stream;
 use super::wait::{Changes, Waits};
-use crate::budget::Share;
-
-/// Encodes the ResponseHeader of watch messages.
-pub trait Headers {
-    /// Appends the encoded header with `revision`.
-    fn encode(&self, revision: i64, out: &mut Vec<u8>);
-}
-
-/// The limits on what a hub queues.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// The size of a stream's send buffer at which its watchers fall behind. A client that reads
-    /// takes as much within milliseconds.
-    pub send_buffer_bytes: usize,
-    /// The bytes that every stream may queue even when the shard has reached `shard_bytes`.
-    pub send_buffer_floor_bytes: usize,
-    /// The size of all send buffers of the shard at which each stream may queue only the floor.
-    pub shard_bytes: usize,
-    /// A message takes further revisions while it is smaller than this.
-    pub message_bytes: usize,
-    /// The size from which a message is split for watchers that accept fragments: etcd's
-    /// `max-request-bytes` + 512 KiB.
-    pub fragment_bytes: usize,
-    /// From this size on, a watcher's events of one revision are shared with other watchers instead of copied.
-    pub shared_bytes: usize,
-    /// The most previous values of one revision. A watcher that needs more is cancelled.
-    pub previous_bytes: usize,
-}
-
-impl Limits {
-    /// The limits of a member that accepts requests of up to `max_request_bytes`.
-    pub fn new(max_request_bytes: usize) -> Self {
-        Limits {
-            send_buffer_bytes: 256 << 10,
-            send_buffer_floor_bytes: 16 << 10,
-            shard_bytes: 32 << 20,
-            message_bytes: 256 << 10,
-            fragment_bytes: max_request_bytes + (512 << 10),
-            shared_bytes: 64 << 10,
-            previous_bytes: 1 << 30,
-        }
-    }
-}
 
 /// The hub of one shard.
 pub struct Hub<H> {
@@ -132,15 +83,6 @@ impl<H: History> Hub<H> {
     /// The hub's counters.
     pub fn metrics(&self) -> Arc<WatchMetrics> {
         self.core.borrow().metrics.clone()
-    }
-
-    /// Opens a stream without watchers.
-    pub fn open(self: &Rc<Self>) -> Stream<H> {
-        let mut core = self.core.borrow_mut();
-        let slot = core.streams.insert(StreamState::default()) as u32;
-        core.metrics.streams.set(core.streams.len() as u64);
-        drop(core);
-        Stream::new(self.clone(), slot)
     }
 
     /// A handle that waits for changes through this hub.
@@ -248,231 +190,5 @@ impl<H: History> Hub<H> {
                 .sum(),
             queued_bytes: core.queued,
         }
-    }
-}
-
-/// The hub's state. `create.rs`, `catch_up.rs`, `progress.rs` and `send_buffer.rs` hold further methods.
-pub(super) struct Core<H> {
-    pub(super) published: i64,
-    pub(super) history: H,
-    pub(super) headers: Box<dyn Headers>,
-    pub(super) limits: Limits,
-    pub(super) streams: Slab<StreamState>,
-    pub(super) watchers: Slab<Watcher>,
-    pub(super) registry: Registry,
-    waits: Waits,
-    /// The bytes in all send buffers, without those that they share.
-    pub(super) queued: usize,
-    /// Counts `queued` in the budget.
-    pub(super) memory: Share,
-    pub(super) shared: SharedEvents,
-    pub(super) events: Events,
-    /// Reused between calls: the (watcher, row) pairs of the rows being delivered.
-    hits: Vec<Hit>,
-    pub(super) header: HeaderBytes,
-    pub(super) metrics: Arc<WatchMetrics>,
-}
-
-/// A watcher's slot and the index of a row that it gets.
-pub(super) type Hit = (u32, u32);
-
-/// A dispatch is delivered in parts of about this many pairs, cut between revisions. This limits
-/// the memory of `hits`.
-const SLICE_HITS: usize = 64 << 10;
-
-#[derive(Default)]
-pub(super) struct StreamState {
-    /// Whole messages, in order, that the connection has not taken yet.
-    pub(super) send_buffer: Messages,
-    pub(super) waker: Option<Waker>,
-    pub(super) watchers: BTreeMap<i64, u32>,
-    pub(super) next_id: i64,
-    /// The (cursor, slot) of each watcher that is behind.
-    pub(super) behind: BTreeSet<(i64, u32)>,
-    /// The cursor from which the next round of catch-up reads.
-    pub(super) turn: i64,
-    /// The round that is being read on a reader thread.
-    pub(super) reading: Option<oneshot::Receiver<(Round, Option<Payment>)>>,
-    /// The watcher whose next revision needs more memory than a round has by itself.
-    pub(super) stuck: Option<Stuck>,
-    /// A live watcher fell behind for a previous version or for memory, and some watcher has been behind since.
-    pub(super) waits_for_disk: bool,
-    /// The published revisions at the oldest and the newest progress request that wait for an answer.
-    pub(super) owed_progress: Option<(i64, i64)>,
-    /// The newest revision of a queued event, or of a queued message without events.
-    pub(super) newest_sent: i64,
-    /// The (start, slot) of each watcher that may start after the published revision.
-    pub(super) future: BTreeSet<(i64, u32)>,
-}
-
-pub(super) struct Watcher {
-    pub(super) stream: u32,
-    pub(super) id: i64,
-    /// The start revision of the client's request. 0 means from now on.
-    pub(super) start: i64,
-    pub(super) cursor: i64,
-    pub(super) behind: bool,
-    pub(super) no_put: bool,
-    pub(super) no_delete: bool,
-    pub(super) prev_kv: bool,
-    pub(super) fragment: bool,
-    pub(super) progress_notify: bool,
-    /// No event was sent since the last progress tick.
-    pub(super) quiet: bool,
-}
-
-impl Watcher {
-    /// Whether this watcher must still get `row`, a row of a key that it watches.
-    pub(super) fn wants(&self, row: &Row) -> bool {
-        row.revision.main >= self.cursor
-            && !(if row.tombstone {
-                self.no_delete
-            } else {
-                self.no_put
-            })
-    }
-}
-
-impl<H: History> Core<H> {
-    /// Sends `rows` to the live watchers and moves the published revision past them.
-    pub(super) fn dispatch(&mut self, rows: &[Row]) {
-        let mut rows = &rows[rows.partition_point(|row| row.revision.main <= self.published)..];
-        let Some(first) = rows.first() else {
-            return;
-        };
-        if first.revision.main > self.published + 1 {
-            self.skip(first.revision.main - 1);
-        }
-        while !rows.is_empty() {
-            let (slice, rest) = rows.split_at(self.match_live(rows));
-            self.deliver_live(slice);
-            rows = rest;
-        }
-    }
-
-    /// Collects the hits of the next whole revisions, up to [`SLICE_HITS`], and returns their row
-    /// count.
-    fn match_live(&mut self, rows: &[Row]) -> usize {
-        self.hits.clear();
-        let mut revision = 0;
-        for (index, row) in rows.iter().enumerate() {
-            if row.revision.main != revision {
-                if self.hits.len() >= SLICE_HITS {
-                    return index;
-                }
-                revision = row.revision.main;
-            }
-            let key = key_of(row);
-            let (watchers, hits) = (&self.watchers, &mut self.hits);
-            self.registry.stab(key, &mut |slot| {
-                let watcher = &watchers[slot as usize];
-                if !watcher.behind && watcher.wants(row) {
-                    hits.push((slot, index as u32));
-                }
-            });
-            self.waits.offer(row, key);
-        }
-        rows.len()
-    }
-
-    fn deliver_live(&mut self, rows: &[Row]) {
-        let mut hits = std::mem::take(&mut self.hits);
-        if rows.len() > 1 {
-            hits.sort_unstable();
-        }
-        self.start_messages(rows.len());
-        let source = Source {
-            rows,
-            versions: &PreviousVersions::new(),
-            header_revision: HeaderRevision::LastEvent,
-            is_paid: false,
-        };
-        for group in hits.chunk_by(|a, b| a.0 == b.0) {
-            let slot = group[0].0;
-            if let Some(unsent) = self.deliver(slot, group, &source) {
-                let stream = self.watchers[slot as usize].stream;
-                if self.has_room(stream) {
-                    self.streams[stream as usize].waits_for_disk = true;
-                }
-                self.leave_behind(slot, unsent);
-            }
-        }
-        self.hits = hits;
-        self.events.end();
-        if let Some(last) = rows.last() {
-            self.published = last.revision.main;
-        }
-        self.waits.answer();
-    }
-
-    /// Moves the published revision to `missed` without events. Live watchers read them from
-    /// history.
-    fn skip(&mut self, missed: i64) {
-        let next = self.published + 1;
-        let late = |watcher: &Watcher| !watcher.behind && watcher.cursor <= missed;
-        let slots: Vec<u32> = self
-            .watchers
-            .iter()
-            .filter(|(_, watcher)| late(watcher))
-            .map(|(slot, _)| slot as u32)
-            .collect();
-        for slot in slots {
-            let cursor = self.watchers[slot as usize].cursor.max(next);
-            self.leave_behind(slot, cursor);
-        }
-        self.waits.skip(self.published, missed);
-        self.published = missed;
-    }
-
-    /// Moves the published revision to the newest one in history. This misses no batch that the
-    /// queue dropped, because the applier makes a revision readable before it publishes the batch.
-    fn skip_to_newest(&mut self) {
-        let revision = self.history.revision();
-        if revision > self.published {
-            self.skip(revision);
-        }
-    }
-
-    fn leave_behind(&mut self, slot: u32, cursor: i64) {
-        let watcher = &mut self.watchers[slot as usize];
-        watcher.cursor = cursor;
-        self.metrics.note_behind(watcher.behind, true);
-        watcher.behind = true;
-        let stream = &mut self.streams[watcher.stream as usize];
-        stream.behind.insert((cursor, slot));
-        wake(stream);
-    }
-
-    pub(super) fn remove_watcher(&mut self, slot: u32) -> Watcher {
-        let watcher = self.watchers.remove(slot as usize);
-        self.metrics.watchers.set(self.watchers.len() as u64);
-        self.metrics.note_behind(watcher.behind, false);
-        self.registry.remove(slot);
-        let stream = &mut self.streams[watcher.stream as usize];
-        stream.watchers.remove(&watcher.id);
-        stream.behind.remove(&(watcher.cursor, slot));
-        stream.future.remove(&(watcher.start, slot));
-        watcher
-    }
-
-    /// Removes a stream with its watchers and queued messages.
-    pub(super) fn close(&mut self, stream: u32) {
-        let slots: Vec<u32> = self.streams[stream as usize]
-            .watchers
-            .values()
-            .copied()
-            .collect();
-        for slot in slots {
-            self.remove_watcher(slot);
-        }
-        self.take(stream);
-        self.streams.remove(stream as usize);
-        self.metrics.streams.set(self.streams.len() as u64);
-    }
-}
-
-pub(super) fn wake(stream: &mut StreamState) {
-    if let Some(waker) = stream.waker.take() {
-        waker.wake();
     }
 }

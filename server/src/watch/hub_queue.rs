@@ -12,7 +12,7 @@ use keystead_mvcc::Row;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::wait::WaitRequest;
+use super::wait_request::WaitRequest;
 
 /// The rows of one applied entry: whole revisions, in order.
 pub type Batch = Arc<[Row]>;

@@ -6,7 +6,7 @@
 
 use super::create::NO_WATCHER;
 use super::history::History;
-use super::hub::Core;
+use super::hub_state::Core;
 use super::message::Head;
 
 impl<H: History> Core<H> {

@@ -1,5 +1,5 @@
 //! Writes messages to the send buffers of streams, and limits how much they hold. Live events
-//! (`hub.rs`) and catch-up (`catch_up.rs`) both use it.
+//! (`live.rs`) and catch-up (`catch_up.rs`) both use it.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use keystead_mvcc::Row;
 
 use super::event::Events;
 use super::history::{History, PreviousVersions};
-use super::hub::{Core, Headers, Hit, Limits, Watcher, wake};
+use super::hub_state::{Core, Hit, Limits, Watcher, wake};
 use super::message::{Head, PREFIX_LEN, fragments};
 use super::queued_messages::Messages;
 use super::shared_events::{Block, Selection};
@@ -233,30 +233,5 @@ impl<H: History> Core<H> {
         let messages = std::mem::take(&mut self.streams[stream as usize].send_buffer);
         self.set_queued(self.queued - messages.own_bytes());
         (messages.size_bytes() > 0).then_some(messages)
-    }
-}
-
-/// The last encoded header. Most messages of a batch have the same revision.
-#[derive(Default)]
-pub(super) struct HeaderBytes {
-    revision: Option<i64>,
-    bytes: Vec<u8>,
-}
-
-impl HeaderBytes {
-    fn head_for(&self, watcher: &Watcher) -> Head<'_> {
-        Head {
-            header: &self.bytes,
-            watch_id: watcher.id,
-            ..Head::default()
-        }
-    }
-
-    fn encode(&mut self, headers: &dyn Headers, revision: i64) {
-        if self.revision != Some(revision) {
-            self.bytes.clear();
-            headers.encode(revision, &mut self.bytes);
-            self.revision = Some(revision);
-        }
     }
 }

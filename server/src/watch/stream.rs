@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use super::create::Create;
 use super::history::History;
 use super::hub::Hub;
+use super::hub_state::StreamState;
 use super::queued_messages::Messages;
 
 /// A stream of watchers. Dropping it cancels them and discards the messages not yet taken.
@@ -14,11 +15,21 @@ pub struct Stream<H: History> {
     slot: u32,
 }
 
-impl<H: History> Stream<H> {
-    pub(super) fn new(hub: Rc<Hub<H>>, slot: u32) -> Self {
-        Stream { hub, slot }
+impl<H: History> Hub<H> {
+    /// Opens a stream without watchers.
+    pub fn open(self: &Rc<Self>) -> Stream<H> {
+        let mut core = self.core.borrow_mut();
+        let slot = core.streams.insert(StreamState::default()) as u32;
+        core.metrics.streams.set(core.streams.len() as u64);
+        drop(core);
+        Stream {
+            hub: self.clone(),
+            slot,
+        }
     }
+}
 
+impl<H: History> Stream<H> {
     /// Creates a watcher. The stream sends the answer, which may be a refusal.
     pub async fn create(&self, create: &Create<'_>) {
         self.hub.wait_until_current().await;
@@ -43,7 +54,7 @@ impl<H: History> Stream<H> {
         self.hub.core.borrow_mut().progress(self.slot);
     }
 
-    /// Sends progress to the watchers that specs for it at intervals.
+    /// Sends progress to the watchers that asked for it at intervals.
     pub fn tick(&self) {
         self.hub.core.borrow_mut().tick(self.slot);
     }

@@ -17,19 +17,11 @@ use super::history::History;
 use super::hub_queue::HubQueue;
 use super::key_range::KeyRange;
 use super::registry::Registry;
+use super::wait_request::{Change, ChangeSender, WaitRequest};
 
 /// How many revisions and bytes of history one wait reads before the next wait has its turn.
 const ROUND_REVISIONS: i64 = 1000;
 const ROUND_BYTES: usize = 1 << 20;
-
-/// A revision that changed keys of the range.
-#[derive(Debug)]
-pub struct Change {
-    /// The revision number.
-    pub revision: i64,
-    /// The rows that it wrote within the range, in order.
-    pub rows: Vec<Row>,
-}
 
 /// Why a wait ended without a change.
 #[derive(Debug, thiserror::Error)]
@@ -97,27 +89,6 @@ impl Drop for CancelOnDrop<'_> {
             ticket: self.ticket,
         });
     }
-}
-
-type ChangeSender = oneshot::Sender<Result<Change, ReadError>>;
-
-/// A request to a hub about a wait.
-pub(super) enum WaitRequest {
-    Wait {
-        ticket: u64,
-        range: KeyRange,
-        from: i64,
-        reply: ChangeSender,
-    },
-    Cancel {
-        ticket: u64,
-    },
-    /// What a reader thread has read for a wait that is behind.
-    History {
-        ticket: u64,
-        upto: i64,
-        rows: Result<Vec<Row>, ReadError>,
-    },
 }
 
 /// The waits of one hub.

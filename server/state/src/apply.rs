@@ -11,16 +11,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_mvcc::{Sealed, Store, Writer};
-use keystead_proto::etcdserverpb::{
-    AlarmResponse, AuthenticateResponse, CompactionResponse, DeleteRangeResponse,
-    LeaseGrantResponse, LeaseRevokeResponse, PutResponse, TxnResponse,
-};
 use keystead_proto::internal::{Lineage, Role};
 
 use crate::alarm::{AlarmChange, Alarms, Effect};
 use crate::cost_estimate::CostEstimate;
 use crate::error::{ApplyError, Fatal, OpenError};
 use crate::reader::{Reader, Shared};
+use crate::reply::{Outcome, Reply};
 use crate::request::{Command, Request};
 use crate::table::SOURCE_ALARM;
 use crate::{
@@ -69,35 +66,6 @@ pub struct Applied {
     pub compacted: Option<i64>,
     /// Whether the entry changed the cluster's role, or the cluster id for clients.
     pub role_changed: bool,
-}
-
-/// The outcome of one record.
-pub type Outcome = Result<Reply, Refusal>;
-
-/// The answer to one record. Its header contains only the revision; the server adds the ids and the term.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Reply {
-    /// A key was written.
-    Put(PutResponse),
-    /// A range was deleted.
-    DeleteRange(DeleteRangeResponse),
-    /// A transaction ran.
-    Txn(TxnResponse),
-    /// The history was compacted.
-    Compaction(CompactionResponse),
-    /// A lease was granted.
-    LeaseGrant(LeaseGrantResponse),
-    /// A lease was revoked.
-    LeaseRevoke(LeaseRevokeResponse),
-    /// Alarms were listed, raised or disarmed.
-    Alarm(AlarmResponse),
-    /// A user logged in. Unless simple tokens are used, the token is empty and the server creates one.
-    Authenticate(AuthenticateResponse),
-    /// A record without an answer of its own: changes of members, users, roles, checkpoints and the cluster version.
-    Done {
-        /// The store's revision after the record.
-        revision: i64,
-    },
 }
 
 /// What an entry has changed beside the keys.

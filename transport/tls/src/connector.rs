@@ -14,11 +14,12 @@ use tokio_rustls::rustls::sign::SingleCertAndKey;
 
 use crate::client_stream::ClientStream;
 use crate::files;
+use crate::files::KeyPair;
 use crate::protocol::Protocols;
 use crate::reload::Reload;
 use crate::revocation::{self, Revoked};
 use crate::roots::{self, Roots};
-use crate::settings::{Allowed, KeyPair, Settings, unusable};
+use crate::settings::{Allowed, Settings, unusable};
 use crate::verifier::Verifier;
 
 /// The settings for outgoing connections.

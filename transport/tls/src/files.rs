@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tokio_rustls::rustls::crypto::aws_lc_rs::sign::any_supported_type;
@@ -12,8 +12,16 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 
 use crate::pem;
 use crate::reload::Reload;
-use crate::settings::KeyPair;
 use crate::x509::Certificate;
+
+/// The PEM files of a certificate and its private key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyPair {
+    /// The certificate, followed by those of its issuers.
+    pub certificate: PathBuf,
+    /// The private key.
+    pub key: PathBuf,
+}
 
 /// Returns the certificates in the blocks with one of these labels. A file without any is an error.
 pub(crate) fn certificates(path: &Path, labels: &[&str]) -> io::Result<Vec<Vec<u8>>> {

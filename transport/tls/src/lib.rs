@@ -30,8 +30,9 @@ mod x509;
 pub use acceptor::{Acceptor, ClientIdentity, ServerStream, Session};
 pub use client_stream::ClientStream;
 pub use connector::{Connector, ConnectorSettings, Trust};
+pub use files::KeyPair;
 pub use handshake_error::is_plain_text;
 #[cfg(unix)]
 pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket};
 pub use protocol::{CipherSuite, Protocols, Version};
-pub use settings::{Allowed, KeyPair, Settings};
+pub use settings::{Allowed, Settings};

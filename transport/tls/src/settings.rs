@@ -3,18 +3,10 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::files::KeyPair;
 use crate::protocol::Protocols;
 use crate::roots;
 use crate::x509::Certificate;
-
-/// The PEM files of a certificate and its private key.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeyPair {
-    /// The certificate, followed by those of its issuers.
-    pub certificate: PathBuf,
-    /// The private key.
-    pub key: PathBuf,
-}
 
 /// The TLS settings for connections with clients, or with other members.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use prost::Message;
 
 use super::{Facts, LeaseRecord, bucket, key};
 use crate::snapshot::bolt::{Bucket, Damage, Reader};
-use crate::snapshot::source::FileProblem;
+use crate::snapshot::file_error::FileProblem;
 
 /// The buckets of a file.
 pub struct Buckets {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{Lineage, Promotion, Role, Stage, TakeOver, Timeline};
 
-use super::{Changes, Log, Reply, State};
+use super::{Changes, Log, State};
 use crate::copy::Copied;
 use crate::error::ApplyError;
+use crate::reply::Reply;
 use crate::request::{Follow, Request};
 use crate::rollback::roll_back;
 use crate::succession::{self, Writes};

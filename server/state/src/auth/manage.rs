@@ -12,8 +12,8 @@ use super::policy::Auth;
 use super::request::AuthRequest;
 use super::{roles, users};
 use crate::Refusal;
-use crate::apply::Reply;
 use crate::header::header;
+use crate::reply::Reply;
 
 /// A change that affects authentication tokens, for the component that stores them. It is the same on every member.
 #[derive(Clone, Debug, PartialEq, Eq)]

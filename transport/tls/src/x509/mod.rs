@@ -8,6 +8,7 @@ mod certificate;
 pub(crate) mod chain;
 mod element;
 mod extensions;
+mod hosts;
 mod key;
 mod name_constraints;
 mod names;

@@ -1,0 +1,39 @@
+//! Collects all metrics for a scrape.
+
+use super::families::Families;
+use super::{
+    calls, changes, disks, health, lease, memory, network, process, queues, server, standby, store,
+};
+use crate::local_member::LocalMember;
+
+/// The content type of the text from [`render`].
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
+
+/// Returns the text of `/metrics`. It takes about a millisecond and only briefly holds locks that
+/// writes need.
+pub fn render(member: &LocalMember) -> String {
+    let mut families = Families::default();
+    let calls: Vec<_> = member
+        .metrics
+        .shards
+        .iter()
+        .map(|shard| shard.calls.clone())
+        .collect();
+    calls::collect(&calls, &mut families);
+    server::collect(member, &calls, &mut families);
+    store::collect(member, &calls, &mut families);
+    lease::collect(member.metrics.lessor.metrics(), &mut families);
+    network::collect(member, &mut families);
+    health::collect(&member.metrics.health, &mut families);
+    queues::collect(member, &mut families);
+    memory::collect(&member.budget, &mut families);
+    disks::collect(member, &mut families);
+    changes::collect(
+        &member.metrics.changes,
+        member.consensus.tail_lags(),
+        &mut families,
+    );
+    standby::collect(member, &mut families);
+    process::collect(&mut families);
+    families.text()
+}

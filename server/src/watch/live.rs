@@ -1,0 +1,150 @@
+//! Sends the events of new revisions to the watchers that are current, and removes watchers and streams.
+
+use keystead_mvcc::Row;
+
+use super::event::key_of;
+use super::history::{History, PreviousVersions};
+use super::hub_state::{Core, Watcher, wake};
+use super::send_buffer::{HeaderRevision, Source};
+
+/// A dispatch is delivered in parts of about this many pairs, cut between revisions. This limits
+/// the memory of `hits`.
+const SLICE_HITS: usize = 64 << 10;
+
+impl<H: History> Core<H> {
+    /// Sends `rows` to the live watchers and moves the published revision past them.
+    pub(super) fn dispatch(&mut self, rows: &[Row]) {
+        let mut rows = &rows[rows.partition_point(|row| row.revision.main <= self.published)..];
+        let Some(first) = rows.first() else {
+            return;
+        };
+        if first.revision.main > self.published + 1 {
+            self.skip(first.revision.main - 1);
+        }
+        while !rows.is_empty() {
+            let (slice, rest) = rows.split_at(self.match_live(rows));
+            self.deliver_live(slice);
+            rows = rest;
+        }
+    }
+
+    /// Collects the hits of the next whole revisions, up to [`SLICE_HITS`], and returns their row
+    /// count.
+    fn match_live(&mut self, rows: &[Row]) -> usize {
+        self.hits.clear();
+        let mut revision = 0;
+        for (index, row) in rows.iter().enumerate() {
+            if row.revision.main != revision {
+                if self.hits.len() >= SLICE_HITS {
+                    return index;
+                }
+                revision = row.revision.main;
+            }
+            let key = key_of(row);
+            let (watchers, hits) = (&self.watchers, &mut self.hits);
+            self.registry.stab(key, &mut |slot| {
+                let watcher = &watchers[slot as usize];
+                if !watcher.behind && watcher.wants(row) {
+                    hits.push((slot, index as u32));
+                }
+            });
+            self.waits.offer(row, key);
+        }
+        rows.len()
+    }
+
+    fn deliver_live(&mut self, rows: &[Row]) {
+        let mut hits = std::mem::take(&mut self.hits);
+        if rows.len() > 1 {
+            hits.sort_unstable();
+        }
+        self.start_messages(rows.len());
+        let source = Source {
+            rows,
+            versions: &PreviousVersions::new(),
+            header_revision: HeaderRevision::LastEvent,
+            is_paid: false,
+        };
+        for group in hits.chunk_by(|a, b| a.0 == b.0) {
+            let slot = group[0].0;
+            if let Some(unsent) = self.deliver(slot, group, &source) {
+                let stream = self.watchers[slot as usize].stream;
+                if self.has_room(stream) {
+                    self.streams[stream as usize].waits_for_disk = true;
+                }
+                self.leave_behind(slot, unsent);
+            }
+        }
+        self.hits = hits;
+        self.events.end();
+        if let Some(last) = rows.last() {
+            self.published = last.revision.main;
+        }
+        self.waits.answer();
+    }
+
+    /// Moves the published revision to `missed` without events. Live watchers read them from
+    /// history.
+    fn skip(&mut self, missed: i64) {
+        let next = self.published + 1;
+        let late = |watcher: &Watcher| !watcher.behind && watcher.cursor <= missed;
+        let slots: Vec<u32> = self
+            .watchers
+            .iter()
+            .filter(|(_, watcher)| late(watcher))
+            .map(|(slot, _)| slot as u32)
+            .collect();
+        for slot in slots {
+            let cursor = self.watchers[slot as usize].cursor.max(next);
+            self.leave_behind(slot, cursor);
+        }
+        self.waits.skip(self.published, missed);
+        self.published = missed;
+    }
+
+    /// Moves the published revision to the newest one in history. This misses no batch that the
+    /// queue dropped, because the applier makes a revision readable before it publishes the batch.
+    pub(super) fn skip_to_newest(&mut self) {
+        let revision = self.history.revision();
+        if revision > self.published {
+            self.skip(revision);
+        }
+    }
+
+    fn leave_behind(&mut self, slot: u32, cursor: i64) {
+        let watcher = &mut self.watchers[slot as usize];
+        watcher.cursor = cursor;
+        self.metrics.note_behind(watcher.behind, true);
+        watcher.behind = true;
+        let stream = &mut self.streams[watcher.stream as usize];
+        stream.behind.insert((cursor, slot));
+        wake(stream);
+    }
+
+    pub(super) fn remove_watcher(&mut self, slot: u32) -> Watcher {
+        let watcher = self.watchers.remove(slot as usize);
+        self.metrics.watchers.set(self.watchers.len() as u64);
+        self.metrics.note_behind(watcher.behind, false);
+        self.registry.remove(slot);
+        let stream = &mut self.streams[watcher.stream as usize];
+        stream.watchers.remove(&watcher.id);
+        stream.behind.remove(&(watcher.cursor, slot));
+        stream.future.remove(&(watcher.start, slot));
+        watcher
+    }
+
+    /// Removes a stream with its watchers and queued messages.
+    pub(super) fn close(&mut self, stream: u32) {
+        let slots: Vec<u32> = self.streams[stream as usize]
+            .watchers
+            .values()
+            .copied()
+            .collect();
+        for slot in slots {
+            self.remove_watcher(slot);
+        }
+        self.take(stream);
+        self.streams.remove(stream as usize);
+        self.metrics.streams.set(self.streams.len() as u64);
+    }
+}
