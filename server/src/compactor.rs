@@ -15,7 +15,7 @@ use keystead_state::Refusal;
 use prost::Message;
 
 use crate::config::AutoCompaction;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 /// How often the revision mode checks.

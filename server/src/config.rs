@@ -17,7 +17,7 @@ pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
 use crate::budget;
-use crate::follower::Follower;
+use crate::standby::replicator::Follower;
 
 /// The etcd release that this member behaves like and reports by default.
 pub const REPORTED_VERSION: &str = "3.6.16";

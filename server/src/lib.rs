@@ -14,47 +14,33 @@ macro_rules! failpoint {
     };
 }
 
-mod apply_observer;
 pub mod auth;
 pub mod budget;
-mod change_queue;
+mod cluster;
 mod compactor;
 pub mod config;
 mod corruption;
 pub mod error;
-mod follower;
-mod header;
 mod http;
-mod leader_request;
 pub mod lease;
-mod local_member;
-mod low_priority;
-mod member_attributes;
-mod member_changes;
+mod member;
 pub mod metrics;
 pub mod net;
 pub mod offline;
-mod open_files;
-mod proposals;
-mod readers;
-mod role;
 mod rpc;
-mod running_member;
 mod service;
 pub mod snapshot;
 pub mod standby;
-mod standing;
-mod task;
 #[cfg(test)]
 mod testing;
-mod turns;
+mod threads;
 pub mod watch;
 
+pub use cluster::member_attributes::OtherMembersData;
 pub use config::{Config, REPORTED_VERSION};
 pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError, SelfSigned};
 /// Makes any panic end the process. See [`keystead_storage::halt::abort_on_panic`].
 pub use keystead_storage::halt::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
-pub use member_attributes::OtherMembersData;
-pub use running_member::{Removal, RunningMember, StartError};
+pub use member::running_member::{Removal, RunningMember, StartError};

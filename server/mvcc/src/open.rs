@@ -10,19 +10,19 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use crate::checkpoint;
-use crate::checkpoint_state::Checkpoints;
-use crate::compaction_hash::KeptHashes;
 use crate::counters::AtomicCounters;
-use crate::durable_state::{DurableError, DurableState, FORMAT};
-use crate::env::{EnvNumber, Environment, Snapshot, sync_dir};
-use crate::flush::Flusher;
+use crate::hashing::compaction_hash::KeptHashes;
 use crate::index::Index;
-use crate::long_read::LongReads;
-use crate::page_cache::PageCache;
+use crate::lmdb::durable_state::{DurableError, DurableState, FORMAT};
+use crate::lmdb::env::{EnvNumber, Environment, Snapshot, sync_dir};
+use crate::lmdb::long_read::LongReads;
+use crate::lmdb::page_cache::PageCache;
+use crate::lmdb::store_dir::{self, Pointer};
 use crate::recent_rows::RecentRows;
 use crate::shared::{Shared, State};
-use crate::store_dir::{self, Pointer};
+use crate::writing::checkpoint;
+use crate::writing::checkpoint_state::Checkpoints;
+use crate::writing::flush::Flusher;
 use crate::{
     DamagedRow, KeyValueRef, Meta, Options, ReadError, Revision, StorageError, Store, Writer,
 };

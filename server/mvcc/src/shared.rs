@@ -12,12 +12,12 @@ use std::sync::atomic::AtomicU64;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use crate::compaction_hash::KeptHashes;
 use crate::counters::AtomicCounters;
-use crate::env::Environment;
+use crate::hashing::compaction_hash::KeptHashes;
 use crate::index::Index;
-use crate::long_read::LongReads;
-use crate::page_cache::PageCache;
+use crate::lmdb::env::Environment;
+use crate::lmdb::long_read::LongReads;
+use crate::lmdb::page_cache::PageCache;
 use crate::recent_rows::RecentRows;
 use crate::{Options, Table};
 

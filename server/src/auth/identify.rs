@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use keystead_state::{Auth, Refusal};
 
 use super::caller::Caller;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 
 impl LocalMember {

@@ -8,7 +8,7 @@ use keystead_raft::HashAnswer;
 use tokio::time::sleep;
 
 use super::{id, raise_alarm};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 /// Runs the check at the configured interval while this member leads.
 pub(super) async fn run(member: &LocalMember) {

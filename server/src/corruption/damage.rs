@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::raise_alarm;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 /// How often to look for damaged rows, and so the longest delay of the alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

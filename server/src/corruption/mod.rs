@@ -15,7 +15,7 @@ use keystead_proto::internal::RecordKind;
 use keystead_state::Refusal;
 use prost::Message as _;
 
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 /// Runs all checks until the member stops.
 pub(crate) async fn run(member: &LocalMember) {

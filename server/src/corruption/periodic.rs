@@ -7,7 +7,7 @@ use keystead_state::Refusal;
 use tokio::time::{MissedTickBehavior, interval_at};
 
 use super::{id, raise_alarm};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 /// Runs the check at the configured interval while this member leads.
 pub(super) async fn run(member: &LocalMember) {

@@ -12,7 +12,7 @@ use http::{HeaderValue, StatusCode};
 
 use super::{Answer, gateway, text};
 use crate::config::Config;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::{HttpRequest, rejection};
 
 /// etcd's answer to users of certificates.

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::probes::read;
 use super::{Answer, PLAIN_TEXT, query, refuse_other_than_get, text};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 #[derive(Serialize)]
 struct Health {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use http::header::{ALLOW, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderValue, Method, Response, StatusCode};
 
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::{HttpRequest, ResponseBody, Traffic};
 use crate::rpc::Rpc;
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{Answer, refuse_other_than_get};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::metrics;
 use crate::service::STORAGE_VERSION;
 

@@ -4,7 +4,7 @@ use http::request::Parts;
 use keystead_page::{Context, Hosts};
 
 use super::Answer;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::ResponseBody;
 
 /// Returns None if the path is not one of the page's, or if the member does not serve it.

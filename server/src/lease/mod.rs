@@ -19,7 +19,7 @@ mod reaper;
 mod renewals;
 mod revocations;
 
-pub use crate::leader_request::answer_about_leases as answer;
+pub use crate::cluster::leader_request::answer_about_leases as answer;
 pub use checkpointer::{Checkpoint, checkpoint};
 pub use checkpoints::Checkpoints;
 pub use clock::{BootClock, Clock, RunningClock};

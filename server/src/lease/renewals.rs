@@ -7,7 +7,7 @@ use keystead_raft::Consensus;
 use keystead_state::Refusal;
 
 use super::{Lessor, Remaining, Renewal};
-use crate::leader_request;
+use crate::cluster::leader_request;
 
 /// How long to wait before the next attempt when there is no leader, or when the leader or this
 /// member has yet to apply a change of the lease.

@@ -4,7 +4,7 @@
 use keystead_raft::Disk;
 
 use super::families::Families;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let consensus = &member.consensus;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use keystead_raft::metrics::PeerMetrics;
 
 use super::families::{Families, Unit};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 type Peer = (String, Arc<PeerMetrics>);
 

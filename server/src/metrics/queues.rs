@@ -4,7 +4,7 @@
 use keystead_raft::{QueueDepth, Unit};
 
 use super::families::Families;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::watch;
 
 pub(super) fn collect(member: &LocalMember, families: &mut Families) {

@@ -4,7 +4,7 @@ use super::families::Families;
 use super::{
     calls, changes, disks, health, lease, memory, network, process, queues, server, standby, store,
 };
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 /// The content type of the text from [`render`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";

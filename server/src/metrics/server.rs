@@ -9,7 +9,7 @@ use keystead_proto::internal::RecordKind;
 use super::calls::{self, ShardCalls};
 use super::families::{Families, Unit};
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     role(member, families);

@@ -4,7 +4,7 @@ use keystead_mvcc::Read;
 use keystead_proto::internal::Role;
 
 use super::families::Families;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let current = member.role();

@@ -7,7 +7,7 @@ use keystead_mvcc::Read as _;
 
 use super::calls::{self, ShardCalls};
 use super::families::{Families, Unit};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     contents(member, families);

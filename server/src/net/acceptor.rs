@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use super::listener::{Bound, Listener};
 use super::{Traffic, rejection, thread};
 use crate::config::Encryption;
-use crate::task::boxed;
+use crate::threads::task::boxed;
 
 /// The pause after a failed accept, when files or memory have run out.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);

@@ -20,7 +20,7 @@ use super::intake::Gate;
 use crate::budget::{GRPC_COPIES, SMALL_ANSWER_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::CallMeter;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// What an unsent answer costs in addition to its bytes, for its stream, headers and task.
 const ANSWER_OVERHEAD_BYTES: usize = 1 << 10;

@@ -40,7 +40,7 @@ use super::{
 };
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// The full flow-control window of a stream. A request of the default maximum size fits without waiting.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;

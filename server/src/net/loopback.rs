@@ -18,7 +18,7 @@ use super::socket::ClientSocket;
 use super::{ConnectionLimits, SMALL_FRAMES_BUDGET_BYTES};
 use crate::budget::{Budget, Pool, Reservation, SMALL_ANSWER_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// The size of the pipe's buffer in each direction.
 const PIPE_BYTES: usize = 64 << 10;

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use super::acceptor::{self, NewConnection};
 use super::listener::Bound;
 use super::{ConnectionLimits, Handler, Traffic, connection, thread};
-use crate::task::boxed;
+use crate::threads::task::boxed;
 
 /// The running shards and the acceptor.
 pub struct Shards {

@@ -24,7 +24,7 @@ use prost::Message;
 
 use crate::auth::{Caller, NoToken, PasswordError};
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 
 /// The Auth service.

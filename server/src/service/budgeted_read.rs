@@ -10,8 +10,8 @@ use keystead_mvcc::without_waiting;
 use keystead_state::{Allowance, Refusal};
 
 use crate::budget::{Budget, SMALL_ANSWER_BYTES, Share};
-use crate::local_member::LocalMember;
-use crate::readers::Turn;
+use crate::member::local_member::LocalMember;
+use crate::threads::readers::Turn;
 
 /// The first attempts of all reader threads together take at most half of the memory for answers.
 const FIRST_ATTEMPTS: usize = 64;

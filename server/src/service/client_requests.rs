@@ -8,7 +8,7 @@ use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Outcome, RangeAnswer, Refusal};
 
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 
 /// The client of a call, identified by the call's metadata.

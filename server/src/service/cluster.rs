@@ -11,9 +11,9 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_raft::MemberChange;
 
+use crate::cluster::member_changes;
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
-use crate::member_changes;
+use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 
 /// The Cluster service.

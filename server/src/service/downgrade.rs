@@ -7,9 +7,9 @@ use keystead_proto::internal::{Downgrade, RecordKind};
 use prost::Message;
 
 use crate::auth::Caller;
+use crate::cluster::member_attributes::CLUSTER_VERSION;
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
-use crate::member_attributes::CLUSTER_VERSION;
+use crate::member::local_member::LocalMember;
 
 /// A major and a minor version.
 type Version = (u64, u64);

@@ -20,11 +20,11 @@ use super::lock_queue::{
 use super::stream_monitor::StreamMonitor;
 use super::waiting_call::{WaitingCall, answer_unary};
 use crate::error::{Code, GrpcStatus};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
-use crate::role::{Needs, RoleMonitor};
-use crate::task::spawn_local;
+use crate::standby::cluster_role::{Needs, RoleMonitor};
+use crate::threads::task::spawn_local;
 use crate::watch::{Change, Changes, KeyRange, WaitError};
 
 const NOT_LEADER: &str = "election: not leader";

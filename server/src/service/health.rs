@@ -8,7 +8,7 @@ use super::{decode, decode_in_stream};
 use crate::error::GrpcStatus;
 use crate::net::Call;
 use crate::net::grpc::framed;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 pub(super) fn check(call: Call) {
     call.unary(|message, _, responder| match decode(&message).map(status) {

@@ -22,12 +22,12 @@ use super::{decode, decode_in_stream, identify};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
 use crate::lease::{Lessor, Renewal, Renewals};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
+use crate::member::proposals::Proposals;
 use crate::net::grpc::{Incoming, Metadata, Outgoing, framed};
 use crate::net::{Call, Responder};
-use crate::proposals::Proposals;
-use crate::role::{Needs, RoleMonitor};
-use crate::task::spawn_local;
+use crate::standby::cluster_role::{Needs, RoleMonitor};
+use crate::threads::task::spawn_local;
 
 /// How much of the storage quota a lease uses, as in etcd.
 const LEASE_COST_BYTES: u64 = 64;

@@ -14,7 +14,7 @@ use super::client_requests::ClientRequests;
 use super::lock_queue::{LockQueue, QueueEntry, session_error};
 use super::waiting_call::{WaitingCall, answer_unary};
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::Metadata;
 use crate::watch::Changes;

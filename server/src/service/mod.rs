@@ -42,13 +42,13 @@ use prost::Message;
 use crate::auth::Caller;
 use crate::error::{Code, GrpcStatus};
 use crate::lease::Lessor;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
+use crate::member::proposals::Proposals;
 use crate::metrics::{ClientMeter, ShardMetrics};
 use crate::net::grpc::Metadata;
 use crate::net::{Call, Handler, HttpRequest, Responder, ResponseBody};
-use crate::proposals::Proposals;
 use crate::rpc::Streaming;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 use crate::watch::{Hub, HubQueue, Limits, StoredHistory};
 
 use admission::Admission;

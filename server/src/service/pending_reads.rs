@@ -11,10 +11,10 @@ use keystead_state::Refusal;
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::Responder;
 use crate::net::grpc::Metadata;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// Reads that may wait on one shard, as many as writes may wait for consensus. Further reads are refused.
 const MAX_READS: usize = 16 << 10;

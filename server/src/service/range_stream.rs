@@ -15,11 +15,11 @@ use super::kv::{read_barrier, read_range};
 use super::range_answer::stream_message;
 use crate::budget::GRPC_COPIES;
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
-use crate::role::Needs;
-use crate::task::spawn_local;
+use crate::standby::cluster_role::Needs;
+use crate::threads::task::spawn_local;
 
 /// The rows of the first chunk.
 const INITIAL_ROWS: i64 = 10;

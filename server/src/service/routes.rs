@@ -10,8 +10,8 @@ use super::replication::Replication;
 use super::unary::serve;
 use super::{Services, health, range_stream, replication, snapshot_stream};
 use crate::net::Call;
-use crate::role::Needs;
 use crate::rpc::{KvOperation, Rpc, Streaming, split_path};
+use crate::standby::cluster_role::Needs;
 
 /// A method, and how its calls are served.
 pub(super) struct Route {

@@ -16,13 +16,13 @@ use super::decode_in_stream;
 use super::maintenance::{STORAGE_VERSION, failed};
 use super::waiting_call::WaitingCall;
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
-use crate::low_priority::spawn_low_priority;
+use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
 use crate::snapshot::Snapshot;
-use crate::task::spawn_local;
-use crate::turns::Turn;
+use crate::threads::low_priority::spawn_low_priority;
+use crate::threads::task::spawn_local;
+use crate::threads::turns::Turn;
 
 /// How many bytes one message carries, as in etcd.
 const MESSAGE_BYTES: usize = 32 << 10;

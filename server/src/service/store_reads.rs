@@ -11,9 +11,9 @@ use keystead_state::Refusal;
 use super::budgeted_read::{BudgetedRead, Counted, StoreRead, at_once};
 use super::waiting_call::WaitingCall;
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::{Backlog, Responder};
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// Reads of one shard that may wait for memory or a reader thread, as many as may wait for consensus. Further reads are refused.
 const MAX_READS: usize = 16 << 10;

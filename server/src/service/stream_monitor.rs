@@ -9,9 +9,9 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 use crate::error::GrpcStatus;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// Streams end after this many election timeouts without a leader, as in etcd.
 const LEADERLESS_ELECTIONS: u32 = 3;

@@ -10,7 +10,7 @@ use super::waiting_call::WaitingCall;
 use crate::error::GrpcStatus;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, framed};
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// A method that takes and returns encoded messages, so that the code around it is compiled once.
 type EncodedMethod =

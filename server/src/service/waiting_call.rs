@@ -11,7 +11,7 @@ use super::lock_queue::without_code;
 use crate::error::GrpcStatus;
 use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// A unary call whose client waits for the answer.
 pub(super) struct WaitingCall {

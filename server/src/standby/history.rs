@@ -7,7 +7,7 @@ use keystead_proto::mvccpb::KeyValue;
 use keystead_state::{Allowance, Refusal, range};
 
 use super::{Standby, StandbyError};
-use crate::low_priority::spawn_low_priority;
+use crate::threads::low_priority::spawn_low_priority;
 
 /// The most keys of a page.
 const PAGE_KEYS: usize = 1000;

@@ -6,8 +6,11 @@
 //! A standby is an ordinary cluster. Each record names the place in the source's changes at which it begins, and the
 //! replicated state refuses it anywhere else. So no change is applied twice, whichever member leads.
 
+pub(crate) mod cluster_role;
 mod error;
 mod history;
+pub(crate) mod replicator;
+pub(crate) mod standing;
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -25,15 +28,15 @@ use keystead_proto::replication::Batch;
 use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
-pub use crate::follower::{Follower, HandedOver, Report, Rival};
 pub use error::StandbyError;
 pub use history::Page;
+pub use replicator::{Follower, HandedOver, Report, Rival};
 
 use crate::lease::{Lessor, Renewal, Renewals};
-use crate::local_member::LocalMember;
-use crate::low_priority::spawn_low_priority;
-use crate::role::{client_urls, own_record};
+use crate::member::local_member::LocalMember;
 use crate::snapshot::Difference;
+use crate::threads::low_priority::spawn_low_priority;
+use cluster_role::{client_urls, own_record};
 
 /// The folder for a snapshot of the source, in the data directory.
 const SCRATCH: &str = "member/standby";

@@ -7,8 +7,8 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use keystead_mvcc::{Read, ReadError, Revision, Row, Store, without_waiting};
 
-use crate::readers::Readers;
-use crate::task::spawn_local;
+use crate::threads::readers::Readers;
+use crate::threads::task::spawn_local;
 
 /// Read access to past revisions.
 pub trait History {

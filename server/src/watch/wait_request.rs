@@ -3,7 +3,6 @@
 use keystead_mvcc::{ReadError, Row};
 use tokio::sync::oneshot;
 
-use super::history::History;
 use super::key_range::KeyRange;
 
 pub(super) type ChangeSender = oneshot::Sender<Result<Change, ReadError>>;

@@ -16,8 +16,9 @@ use crate::alarm::{Alarms, Effect};
 use crate::auth::{Authorizer, CurrentAuth, FIRST_REVISION};
 use crate::lease::Lessor;
 use crate::member::Members;
+use crate::standby::lineage;
 use crate::table::ALARM;
-use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, RoleState, lineage};
+use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, RoleState};
 
 /// Reads the replicated state. Cheap to clone.
 #[derive(Clone)]
@@ -259,7 +260,7 @@ impl Reader {
         self.quota
     }
 
-    /// Whether a request of this cost (see [`crate::quota`]) exceeds the quota. The service must then refuse it and
+    /// Whether a request of this cost (see [`crate::costs::quota`]) exceeds the quota. The service must then refuse it and
     /// propose the alarm NOSPACE. A request that costs nothing never exceeds it.
     pub fn over_quota(&self, cost: u64) -> bool {
         let fits = |quota: u64| self.store.sizes().logical_bytes.saturating_add(cost) < quota;

@@ -28,7 +28,7 @@ pub enum Refusal {
     /// A sort order or target that does not exist.
     #[error("the sort order or target is not valid")]
     InvalidSortOption,
-    /// The lease's time to live is above [`crate::check::MAX_LEASE_TTL_SECS`].
+    /// The lease's time to live is above [`crate::requests::check::MAX_LEASE_TTL_SECS`].
     #[error("the lease's time to live is too large")]
     LeaseTtlTooLarge,
     /// The encoded request is too large.

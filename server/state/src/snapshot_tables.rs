@@ -10,8 +10,9 @@ use keystead_proto::internal::{Lineage, Timeline};
 use prost::Message;
 
 use crate::auth::AuthEntry;
+use crate::standby::{lineage, timeline};
 use crate::table::{ALARM, AUTH, LEASE, LINEAGE, MEMBER, MalformedEntry, ROLE, USER};
-use crate::{Format, LeaseInfo, alarm, auth, lease, lineage, member, timeline};
+use crate::{Format, LeaseInfo, alarm, auth, lease, member};
 
 /// The contents of the small tables.
 #[derive(Clone, Debug, PartialEq)]

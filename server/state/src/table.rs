@@ -22,11 +22,11 @@ pub(crate) const ROLE: Table = Table(6);
 pub(crate) const AUTH: Table = Table(7);
 /// The cluster version: see [`crate::member`].
 pub(crate) const CLUSTER: Table = Table(10);
-/// Whether the cluster is a primary or a standby: see [`crate::role`].
+/// Whether the cluster is a primary or a standby: see [`crate::standby::cluster_role`].
 pub(crate) const CLUSTER_ROLE: Table = Table(11);
 /// The alarms of a standby's source: see [`crate::alarm`].
 pub(crate) const SOURCE_ALARM: Table = Table(12);
-/// The timeline and the hand-over: see [`crate::lineage`].
+/// The timeline and the hand-over: see [`crate::standby::lineage`].
 pub(crate) const LINEAGE: Table = Table(13);
 /// The leases that cannot be renewed: see [`crate::lease`].
 pub(crate) const ENDING_LEASE: Table = Table(14);

@@ -13,7 +13,7 @@ use super::{PREFIX_BYTES, STALLED, ok_trailers, put_prefix, response_head, trail
 use crate::budget::{Pool, Stall};
 use crate::error::GrpcStatus;
 use crate::metrics::CallMeter;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// Messages up to this size are copied behind their prefix. Larger ones are sent without copying,
 /// in frames of their own.

@@ -16,13 +16,13 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Code, GrpcStatus};
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
-use crate::role::own_record;
 use crate::service::decode_in_stream;
 use crate::service::waiting_call::WaitingCall;
-use crate::task::spawn_local;
+use crate::standby::cluster_role::own_record;
+use crate::threads::task::spawn_local;
 
 /// How long a stream that has sent everything waits for more entries. They then share one batch.
 const GATHER: Duration = Duration::from_millis(50);

@@ -7,9 +7,9 @@ use keystead_proto::replication::{AbortResponse, PromoteRequest, PromoteResponse
 use keystead_state::{Conflict, Refusal};
 
 use crate::error::{Code, GrpcStatus};
-use crate::follower::{Follower, HandedOver};
-use crate::local_member::LocalMember;
-use crate::role::client_urls;
+use crate::member::local_member::LocalMember;
+use crate::standby::cluster_role::client_urls;
+use crate::standby::replicator::{Follower, HandedOver};
 
 const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are two primaries now; stop it, or use \
                            `keystead standby demote` there";

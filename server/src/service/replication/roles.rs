@@ -15,11 +15,11 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::promotion::{self, refused};
+use crate::cluster::leader_request;
 use crate::error::{Code, GrpcStatus};
-use crate::leader_request;
-use crate::local_member::LocalMember;
+use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
-use crate::task::spawn_local;
+use crate::threads::task::spawn_local;
 
 /// How often to ask whether the leader has applied a demotion.
 const LEADER_INTERVAL: Duration = Duration::from_millis(10);

@@ -1,0 +1,202 @@
+//! Requests that only the leader can answer: lease renewals, remaining lease times and membership
+//! changes. A member that does not lead forwards them for its clients.
+//!
+//! This file encodes and answers the requests. Consensus carries them as plain bytes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use keystead_proto::etcdserverpb::Member;
+use keystead_proto::peer::{
+    self, LeaderAnswer, LeaderRequest, LeaseRemaining, MemberUrls, Members, Status, leader_answer,
+    leader_request, member_change,
+};
+use keystead_raft::{Consensus, MemberChange};
+use keystead_state::Refusal;
+use prost::Message;
+
+use super::change_queue::ChangeQueue;
+use crate::error::{Code, GrpcStatus};
+use crate::lease::{Lessor, Remaining, Renewal};
+
+/// Answers a request of another member. Returns None if this member does not lead or does not know
+/// the request.
+pub(crate) async fn answer(
+    lessor: Arc<Lessor>,
+    changes: ChangeQueue,
+    request: Bytes,
+) -> Option<Bytes> {
+    let what = LeaderRequest::decode(request.clone()).ok()?.what?;
+    let leader_request::What::Change(change) = what else {
+        return answer_about_leases(lessor, request).await;
+    };
+    let what = Some(encode_result(changes.submit(read_change(change)?).await));
+    Some(LeaderAnswer { what }.encode_to_vec().into())
+}
+
+/// Answers a request about leases. Returns None if this member does not lead or the request is
+/// another one.
+pub async fn answer_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option<Bytes> {
+    let what = match LeaderRequest::decode(request).ok()?.what? {
+        leader_request::What::Renew(id) => match lessor.renew(id).await {
+            Renewal::Alive { ttl_secs } => leader_answer::What::Renewed(ttl_secs),
+            Renewal::Gone => leader_answer::What::Renewed(0),
+            Renewal::NotLeading => return None,
+        },
+        leader_request::What::Change(_) => return None,
+        leader_request::What::Remaining(_) if !lessor.is_leading() => return None,
+        leader_request::What::Remaining(id) => {
+            let remaining = lessor.remaining(id);
+            leader_answer::What::Remaining(remaining.map_or_else(LeaseRemaining::default, |it| {
+                LeaseRemaining {
+                    exists: true,
+                    remaining_secs: it.remaining_secs,
+                    granted_secs: it.granted_secs,
+                }
+            }))
+        }
+    };
+    let what = Some(what);
+    Some(LeaderAnswer { what }.encode_to_vec().into())
+}
+
+/// Encodes the result of a membership change.
+fn encode_result(changed: Result<Vec<Member>, GrpcStatus>) -> leader_answer::What {
+    match changed {
+        Ok(members) => {
+            let members = members.iter().map(|member| member.encode_to_vec().into());
+            leader_answer::What::Changed(Members {
+                members: members.collect(),
+            })
+        }
+        Err(status) => leader_answer::What::Refused(Status {
+            code: status.code.into(),
+            text: status.message.into_owned(),
+        }),
+    }
+}
+
+fn read_change(change: peer::MemberChange) -> Option<MemberChange> {
+    Some(match change.what? {
+        member_change::What::Add(record) => MemberChange::Add(Member::decode(record).ok()?),
+        member_change::What::Remove(id) => MemberChange::Remove(id),
+        member_change::What::Update(MemberUrls { id, peer_urls }) => {
+            MemberChange::Update { id, peer_urls }
+        }
+        member_change::What::Promote(id) => MemberChange::Promote(id),
+    })
+}
+
+fn write_change(change: MemberChange) -> peer::MemberChange {
+    let what = match change {
+        MemberChange::Add(record) => member_change::What::Add(record.encode_to_vec().into()),
+        MemberChange::Remove(id) => member_change::What::Remove(id),
+        MemberChange::Update { id, peer_urls } => {
+            member_change::What::Update(MemberUrls { id, peer_urls })
+        }
+        MemberChange::Promote(id) => member_change::What::Promote(id),
+    };
+    peer::MemberChange { what: Some(what) }
+}
+
+/// Asks the leader to change the membership. Returns the members after the change.
+///
+/// # Errors
+/// The leader's refusal. [`Refusal::NoLeader`] when there is no leader. [`Refusal::Timeout`] when
+/// the leader did not answer; it may have made the change.
+pub(crate) async fn change(
+    consensus: &Consensus,
+    change: MemberChange,
+    timeout: Duration,
+) -> Result<Vec<Member>, GrpcStatus> {
+    if consensus.status().leader == 0 {
+        return Err(Refusal::NoLeader.into());
+    }
+    let what = leader_request::What::Change(write_change(change));
+    match ask(consensus, what, timeout).await {
+        Ok(leader_answer::What::Changed(Members { members })) => members
+            .into_iter()
+            .map(|member| Member::decode(member).map_err(|_| Refusal::Timeout.into()))
+            .collect(),
+        Ok(leader_answer::What::Refused(Status { code, text })) => {
+            Err(GrpcStatus::new(Code::from_i32(code), text))
+        }
+        Ok(_) | Err(_) => Err(Refusal::Timeout.into()),
+    }
+}
+
+/// Asks the leader to renew a lease for its whole TTL.
+///
+/// # Errors
+/// [`Refusal::NoLeader`] when no leader answered. The lease may have been renewed.
+pub(crate) async fn renew(
+    consensus: &Consensus,
+    id: i64,
+    timeout: Duration,
+) -> Result<Renewal, Refusal> {
+    match ask(consensus, leader_request::What::Renew(id), timeout).await? {
+        leader_answer::What::Renewed(0) => Ok(Renewal::Gone),
+        leader_answer::What::Renewed(ttl_secs) => Ok(Renewal::Alive { ttl_secs }),
+        _ => Err(Refusal::NoLeader),
+    }
+}
+
+/// Asks the leader for the remaining time of a lease. Returns None if the lease does not exist.
+///
+/// # Errors
+/// [`Refusal::NoLeader`] when no leader answered.
+pub(crate) async fn remaining(
+    consensus: &Consensus,
+    id: i64,
+    timeout: Duration,
+) -> Result<Option<Remaining>, Refusal> {
+    match ask(consensus, leader_request::What::Remaining(id), timeout).await? {
+        leader_answer::What::Remaining(it) => Ok(it.exists.then_some(Remaining {
+            remaining_secs: it.remaining_secs,
+            granted_secs: it.granted_secs,
+        })),
+        _ => Err(Refusal::NoLeader),
+    }
+}
+
+async fn ask(
+    consensus: &Consensus,
+    what: leader_request::What,
+    timeout: Duration,
+) -> Result<leader_answer::What, Refusal> {
+    let what = Some(what);
+    let request = LeaderRequest { what }.encode_to_vec();
+    let answer = consensus.ask_leader(request.into(), timeout).await?;
+    let answer = LeaderAnswer::decode(answer).ok();
+    answer
+        .and_then(|answer| answer.what)
+        .ok_or(Refusal::NoLeader)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_kind_of_change_survives_encoding() {
+        let added = Member {
+            id: 7,
+            peer_urls: vec!["http://127.0.0.1:1".to_owned()],
+            is_learner: true,
+            ..Member::default()
+        };
+        for change in [
+            MemberChange::Add(added),
+            MemberChange::Remove(u64::MAX),
+            MemberChange::Update {
+                id: 3,
+                peer_urls: vec!["http://127.0.0.1:2".to_owned()],
+            },
+            MemberChange::Promote(9),
+        ] {
+            assert_eq!(read_change(write_change(change.clone())), Some(change));
+        }
+        assert_eq!(read_change(peer::MemberChange::default()), None);
+    }
+}

@@ -1,0 +1,117 @@
+//! Passes the events of consensus to the other parts of the member: applied entries to watches,
+//! leases and tokens, and changes of leadership and role to the lessor. It must not block, because consensus
+//! waits for it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use keystead_proto::etcdserverpb::AlarmType;
+use keystead_proto::internal::Role;
+use keystead_raft::{Observer, ResponseFuture};
+use keystead_state::{AlarmChange, Applied, AuthChange, Reader, RoleState};
+use keystead_storage::wal::EntryId;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::header::Headers;
+use crate::auth::{PeerPort, Tokens};
+use crate::cluster::change_queue::ChangeQueue;
+use crate::cluster::leader_request;
+use crate::lease::Lessor;
+use crate::watch::Publisher;
+
+/// Receives the events of consensus and passes them to the other parts of the member.
+pub(crate) struct ApplyObserver {
+    pub(crate) headers: Arc<Headers>,
+    pub(crate) lessor: Arc<Lessor>,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) peer_port: PeerPort,
+    pub(crate) changes: ChangeQueue,
+    pub(crate) publisher: Publisher,
+    pub(crate) removed: watch::Sender<bool>,
+    /// Ends the open calls that depend on the cluster's role.
+    pub(crate) interruptions: watch::Sender<()>,
+    /// None until consensus has started. The lock orders the start and the changes of role.
+    pub(crate) reader: Mutex<Option<Reader>>,
+}
+
+impl ApplyObserver {
+    /// Takes the role that the member has after its start, and all later ones.
+    pub(crate) fn started(&self, reader: Reader) {
+        *self.reader.lock() = Some(reader);
+        self.follow_role();
+    }
+
+    fn follow_role(&self) {
+        let reader = self.reader.lock();
+        let Some(state) = reader.as_ref().map(Reader::role_state) else {
+            return;
+        };
+        if state.cluster_id != 0 {
+            self.headers.set_cluster_id(state.cluster_id);
+        }
+        self.lessor.set_paused(state.role != Role::Primary);
+        if state.role != Role::Primary {
+            self.interruptions.send_replace(());
+        }
+        if state != RoleState::default() {
+            tracing::info!(role = state.role.as_str_name(), "the cluster's role");
+        }
+    }
+}
+
+impl Observer for ApplyObserver {
+    fn applied(&self, _: EntryId, applied: &Applied) {
+        self.lessor.applied(&applied.lease_changes);
+        for change in &applied.auth_changes {
+            self.tokens.follow(change);
+            match change {
+                AuthChange::Enabled => self.peer_port.authentication_is_on(),
+                // The clients open their watches again, and their permissions are checked then.
+                AuthChange::Replaced => self.interruptions.send_replace(()),
+                _ => {}
+            }
+        }
+        if applied.role_changed {
+            self.follow_role();
+        }
+        let sealed = &applied.sealed;
+        self.publisher.publish(&sealed.rows, sealed.payload_bytes);
+        applied.alarm_changes.iter().for_each(log_alarm);
+    }
+
+    fn restored(&self, reader: &Reader) {
+        self.lessor.replace(reader.leases());
+        self.tokens.forget();
+        if reader.auth_enabled() {
+            self.peer_port.authentication_is_on();
+        }
+        self.follow_role();
+        self.publisher.report_gap();
+    }
+
+    fn removed(&self) {
+        self.removed.send_replace(true);
+    }
+
+    fn answer_request(&self, request: Bytes) -> ResponseFuture {
+        let (lessor, changes) = (self.lessor.clone(), self.changes.clone());
+        Box::pin(leader_request::answer(lessor, changes, request))
+    }
+
+    fn leader_changed(&self, leading: bool, term: u64) {
+        self.headers.set_term(term);
+        self.lessor.leader_changed(leading.then_some(term));
+    }
+}
+
+/// Logs a raised or disarmed alarm.
+fn log_alarm(change: &AlarmChange) {
+    let member = format!("{:016x}", change.member_id);
+    let alarm = AlarmType::try_from(change.alarm).map_or("unknown", |kind| kind.as_str_name());
+    if change.raised {
+        tracing::warn!(member, alarm, "alarm raised");
+    } else {
+        tracing::warn!(member, alarm, "alarm disarmed");
+    }
+}

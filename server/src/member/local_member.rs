@@ -1,0 +1,183 @@
+//! What all services of a member share: configuration, readable state, consensus for writes, and
+//! the rules that apply to every request. There is one instance, and every shard has a handle to
+//! it.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use bytes::Bytes;
+use keystead_mvcc::Read;
+use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
+use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, RangeRequest, ResponseHeader};
+use keystead_proto::internal::{Record, RecordKind};
+use keystead_raft::{Consensus, ReplySink};
+use keystead_state::{Outcome, RangeAnswer, Reader, Refusal, range};
+use keystead_traces::Traces;
+use prost::Message;
+use tokio::sync::watch;
+
+use super::header::Headers;
+use crate::auth::{Caller, Passwords, Tokens};
+use crate::budget::Budget;
+use crate::config::Config;
+use crate::metrics::Metrics;
+use crate::net::grpc::Metadata;
+use crate::threads::readers::Readers;
+use crate::threads::turns::Turns;
+use crate::watch::SharedEvents;
+
+/// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this
+/// one does.
+const ENVELOPE_BYTES: usize = 18;
+
+/// The parts that all services share.
+pub struct LocalMember {
+    /// The configuration of this run.
+    pub config: Config,
+    /// Fills the response headers.
+    pub headers: Arc<Headers>,
+    /// The applied state.
+    pub reader: Reader,
+    /// Proposes writes and provides linearizable reads.
+    pub consensus: Consensus,
+    /// Runs the reads that are large or may wait for the disk.
+    pub(crate) readers: Readers,
+    /// The memory for requests, answers and events in flight.
+    pub(crate) budget: Budget,
+    /// The large events that the watchers of all shards share.
+    pub(crate) shared_events: SharedEvents,
+    /// Limits the hashes that clients ask for.
+    pub(crate) hash_turns: Turns,
+    /// Limits the snapshots that clients ask for.
+    pub(crate) snapshot_turns: Turns,
+    /// Verifies the tokens of clients.
+    pub(crate) tokens: Arc<Tokens>,
+    /// The counters of the server.
+    pub(crate) metrics: Metrics,
+    /// Begins a span for each call, if traces are on.
+    pub(crate) traces: Option<Traces>,
+    /// Checks the passwords of clients that ask for a token.
+    pub(crate) passwords: Passwords,
+    /// Whether the member has caught up with the cluster at least once since it started.
+    pub(crate) was_current: AtomicBool,
+    /// Whether the member has a follower and may still be without data.
+    pub(crate) awaits_source: AtomicBool,
+    /// Notified when open calls must end because of the cluster's role.
+    pub(crate) interruptions: watch::Receiver<()>,
+    /// Becomes true when the member begins to stop. Streams end then.
+    pub stopping: watch::Receiver<bool>,
+}
+
+impl LocalMember {
+    /// Refuses a call that requires a leader while this member knows none.
+    ///
+    /// # Errors
+    /// [`Refusal::NoLeader`].
+    pub fn require_leader(&self, metadata: &Metadata) -> Result<(), Refusal> {
+        if metadata.require_leader && self.consensus.status().leader == 0 {
+            return Err(Refusal::NoLeader);
+        }
+        Ok(())
+    }
+
+    /// A response header with the current revision.
+    pub fn header(&self) -> ResponseHeader {
+        self.headers.at(self.reader.store().current())
+    }
+
+    /// Reads a few keys of the applied state, on a reader thread if it may wait for the disk.
+    pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeAnswer, Refusal> {
+        let store = self.reader.store().clone();
+        let read = move || range::range(&store, &request);
+        self.readers.read(read).await
+    }
+
+    /// Creates the log record of a request. `payload` is the encoded message.
+    ///
+    /// # Errors
+    /// [`Refusal::RequestTooLarge`].
+    pub fn record(&self, kind: RecordKind, payload: Bytes) -> Result<Record, Refusal> {
+        if payload.len() + ENVELOPE_BYTES > self.config.max_request_bytes {
+            return Err(Refusal::RequestTooLarge);
+        }
+        Ok(Record {
+            kind: kind.into(),
+            payload,
+            ..Record::default()
+        })
+    }
+
+    /// Proposes a client's request and waits for its outcome.
+    pub(crate) async fn propose_for(
+        &self,
+        caller: &Caller,
+        kind: RecordKind,
+        payload: Bytes,
+    ) -> Outcome {
+        let mut record = self.record(kind, payload)?;
+        caller.sign(&mut record);
+        self.consensus.propose_one(record).await
+    }
+
+    /// Proposes a request of the member itself and waits for its outcome.
+    pub async fn propose(&self, kind: RecordKind, payload: Bytes) -> Outcome {
+        self.consensus
+            .propose_one(self.record(kind, payload)?)
+            .await
+    }
+
+    /// Refuses a request that exceeds the storage quota, and raises the alarm NOSPACE, as etcd
+    /// does. The replicated state refuses writes only after the alarm is applied.
+    ///
+    /// # Errors
+    /// [`Refusal::NoSpace`].
+    pub fn admit_cost(&self, cost: u64) -> Result<(), Refusal> {
+        if cost > 0 && self.reader.no_space() {
+            // The state would refuse the request too. Refusing it here keeps it out of the log.
+            return Err(Refusal::NoSpace);
+        }
+        if !self.reader.over_quota(cost) {
+            return Ok(());
+        }
+        let ours = |member_id, alarm| {
+            member_id == self.headers.member_id() && alarm == AlarmType::Nospace as i32
+        };
+        if !self
+            .reader
+            .alarms()
+            .iter()
+            .any(|alarm| ours(alarm.member_id, alarm.alarm))
+        {
+            self.raise_no_space();
+        }
+        Err(Refusal::NoSpace)
+    }
+
+    /// How long a call may take: the server's limit, or the client's timeout if that is shorter.
+    pub fn call_timeout(&self, metadata: &Metadata) -> Duration {
+        let limit = self.config.request_timeout();
+        metadata.timeout.map_or(limit, |timeout| timeout.min(limit))
+    }
+
+    fn raise_no_space(&self) {
+        let request = AlarmRequest {
+            action: AlarmAction::Activate.into(),
+            member_id: self.headers.member_id(),
+            alarm: AlarmType::Nospace.into(),
+        };
+        if let Ok(record) = self.record(RecordKind::Alarm, request.encode_to_vec().into()) {
+            tracing::warn!("the storage quota is exceeded; raising the alarm NOSPACE");
+            let sink: Arc<dyn ReplySink> = Arc::new(IgnoreReplies);
+            self.consensus.propose(&sink, vec![(0, record)]);
+        }
+    }
+}
+
+/// Discards the outcome. If the alarm was not raised, the next request over the quota proposes it
+/// again.
+struct IgnoreReplies;
+
+impl ReplySink for IgnoreReplies {
+    fn deliver(&self, _replies: Vec<(u64, Outcome)>) {}
+}

@@ -1,0 +1,475 @@
+//! Starts and stops a member: opens its data, starts consensus and then the network, and stops them
+//! in reverse order. The command line, the Python package and tests use [`RunningMember`]. This is the only
+//! file that knows all parts of the server.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use keystead_bootstrap::{Bootstrap, BootstrapError, DiscoveryError, identify};
+use keystead_raft::{self as raft, Consensus, PeerTls};
+use keystead_state::{Limits, Refusal};
+use keystead_storage::data_dir::{DataDir, DataDirError};
+use keystead_tls::{Acceptor, Connector, Handshakes};
+use keystead_traces::Export;
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
+
+use super::apply_observer::ApplyObserver;
+use super::header::Headers;
+use super::local_member::LocalMember;
+use super::open_files;
+use crate::auth::{Passwords, PeerPort, Tokens};
+use crate::budget::{Budget, GRPC_COPIES};
+use crate::cluster::change_queue;
+use crate::cluster::change_queue::QueuedChange;
+use crate::cluster::member_attributes;
+use crate::cluster::member_attributes::OtherMembersData;
+use crate::cluster::member_changes;
+use crate::config::{Config, Encryption, Listen, ListenAddress};
+use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations, RunningClock};
+use crate::metrics::Metrics;
+use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
+use crate::service::{Services, rpcs};
+use crate::snapshot::{RestoreError, adopt};
+use crate::standby::Standby;
+use crate::threads::readers::Readers;
+use crate::threads::turns::Turns;
+use crate::watch::{HubQueue, Publisher, SharedEvents};
+use crate::{compactor, corruption};
+
+/// How long open calls may continue after the member was asked to stop.
+const DRAIN: Duration = Duration::from_secs(2);
+/// By how much the first segment of a log is smaller than the largest, so that a new member needs little disk space.
+const FIRST_SEGMENT_PART: u64 = 64;
+/// The allocator gets one heap for this much of the memory budget.
+const BUDGET_PER_HEAP_BYTES: usize = 128 << 20;
+/// How often to remove expired tokens.
+const SWEEP: Duration = Duration::from_secs(1);
+/// The protocols that clients can choose over TLS, the preferred one first.
+const CLIENT_PROTOCOLS: [&str; 2] = ["h2", "http/1.1"];
+
+/// A running member. Call [`RunningMember::shutdown`] to stop it. Dropping it is like killing the member.
+pub struct RunningMember {
+    consensus: Consensus,
+    runtime: Runtime,
+    shards: Shards,
+    background: JoinHandle<()>,
+    stop: watch::Sender<bool>,
+    addresses: Vec<ListenAddress>,
+    was_removed: watch::Receiver<bool>,
+    standby: Standby,
+    /// The socket files of the peer port.
+    _peer_files: SocketFiles,
+    /// Sends the last spans when it is dropped, after all calls have ended.
+    _export: Option<Export>,
+}
+
+/// Why a member did not start. The texts say what to do.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// An address is in use or does not belong to this host.
+    #[error(
+        "cannot listen on {address}: {error}; stop what uses it, or choose another with --{flag}"
+    )]
+    Listen {
+        /// The address.
+        address: ListenAddress,
+        /// The flag with this address.
+        flag: &'static str,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// The data or consensus could not be opened.
+    #[error(transparent)]
+    Consensus(#[from] raft::StartError),
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The data that etcdutl has restored could not be converted.
+    #[error(transparent)]
+    Conversion(#[from] RestoreError),
+    /// The directory is new, and the member's cluster could not be determined.
+    #[error(transparent)]
+    Bootstrap(BootstrapError),
+    /// The member was asked to stop before it was ready.
+    #[error("stopped before the member was ready")]
+    Interrupted,
+    /// Another member reports that this one was removed from the cluster.
+    #[error(
+        "the member has been permanently removed from the cluster: its data directory must not be used again; add the \
+         member anew, with an empty one"
+    )]
+    Removed,
+    /// The data directory belongs to another member of the cluster.
+    #[error(transparent)]
+    OtherMember(#[from] OtherMembersData),
+    /// The cluster did not accept the member's name and addresses.
+    #[error("the member could not publish its name and addresses: {0}")]
+    Publish(Refusal),
+    /// A certificate, key or revocation list could not be used.
+    #[error("TLS for {0}: {1}")]
+    Tls(&'static str, io::Error),
+    /// The system refused a thread or a file.
+    #[error("could not create a thread or open a file for the member: {0}")]
+    System(#[from] io::Error),
+}
+
+impl From<BootstrapError> for StartError {
+    fn from(error: BootstrapError) -> Self {
+        match error {
+            BootstrapError::Discovery(DiscoveryError::Interrupted) => Self::Interrupted,
+            error => Self::Bootstrap(error),
+        }
+    }
+}
+
+impl RunningMember {
+    /// Starts a member and returns when it serves clients, unless `interrupted` becomes true first.
+    /// Blocks while the member reads its log. In a new cluster, it also blocks until a majority of
+    /// the members runs, because clients are served only once the cluster knows the member's name
+    /// and addresses. A member that is already known does not wait.
+    ///
+    /// # Errors
+    /// See [`StartError`]. Nothing is left running.
+    pub fn start(
+        mut config: Config,
+        mut interrupted: watch::Receiver<bool>,
+    ) -> Result<Self, StartError> {
+        let budget = plan_memory(&mut config);
+        for certificate in &config.self_signed {
+            let made = certificate.ensure();
+            made.map_err(|error| StartError::Tls("the generated certificate", error))?;
+        }
+        let client_tls = client_handshakes(&config)?;
+        let peer_tls = peer_tls(&config)?;
+        let clients = listen(&config, &config.listen_client, "listen-client-urls")?;
+        let http = listen(
+            &config,
+            &config.listen_client_http,
+            "listen-client-http-urls",
+        )?;
+        let metrics = listen(&config, &config.listen_metrics, "listen-metrics-urls")?;
+        let peers = listen(&config, &config.listen_peer, "listen-peer-urls")?;
+        let addresses = clients.addresses().to_vec();
+        let clients_speak = match http.addresses() {
+            [] => Traffic::All,
+            _ => Traffic::Grpc,
+        };
+        let ports = vec![
+            (clients, clients_speak),
+            (http, Traffic::Http),
+            (metrics, Traffic::Metrics),
+        ];
+        let stored = match DataDir::identity(&config.data_dir) {
+            Err(DataDirError::Etcd { .. }) => {
+                Some(adopt(&config.data_dir, config.wal_dir.as_deref())?)
+            }
+            found => found?,
+        };
+        let bootstrap = identify(&config.bootstrap(), stored, peer_tls.as_ref(), &interrupted)?;
+        let identity = bootstrap.identity;
+        let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
+        let lease_clock = Arc::new(RunningClock::new(BootClock));
+        let lessor = Arc::new(Lessor::new(
+            lease_clock.clone(),
+            config.consensus.election_timeout,
+            config.lease_checkpoint_interval,
+        ));
+        // The role is known only when consensus has started.
+        lessor.set_paused(true);
+        let (interrupt, interruptions) = watch::channel(());
+        let (removed, was_removed) = watch::channel(false);
+        let (changes, queued_changes) = change_queue::channel();
+        let (publisher, hub_queues) = Publisher::new(shard_count(&config));
+        let tokens = Arc::new(Tokens::new(&config.tokens));
+        let observer = Arc::new(ApplyObserver {
+            tokens: tokens.clone(),
+            peer_port: PeerPort::of(&config),
+            headers: headers.clone(),
+            lessor: lessor.clone(),
+            changes,
+            publisher,
+            removed,
+            interruptions: interrupt,
+            reader: Mutex::new(None),
+        });
+        let (peers, _peer_files) = peers.for_peers();
+        let (consensus, reader) = Consensus::start(
+            raft_config(&config, &budget, bootstrap, peer_tls),
+            peers,
+            observer.clone(),
+        )?;
+        member_attributes::check_owner(&config, identity.member_id, &consensus.members())?;
+        if config.users_from_certificates || reader.auth_enabled() {
+            observer.peer_port.authentication_is_on();
+        }
+        lessor.adopt(|| reader.leases());
+        observer.started(reader.clone());
+        let rpcs: Vec<_> = rpcs().collect();
+        let metrics = Metrics::new(
+            hub_queues.len(),
+            &rpcs,
+            config.extensive_metrics,
+            lessor.clone(),
+        );
+        let export = config.traces.as_ref().map(Export::start).transpose()?;
+        let (stop, stopping) = watch::channel(false);
+        let member = Arc::new(LocalMember {
+            passwords: Passwords::new(config.bcrypt_cost),
+            awaits_source: AtomicBool::new(config.follower.is_some()),
+            interruptions,
+            metrics,
+            traces: export.as_ref().map(Export::traces),
+            tokens,
+            config,
+            headers,
+            reader,
+            readers: Readers::new(),
+            shared_events: SharedEvents::new(budget.events.clone()),
+            budget,
+            consensus: consensus.clone(),
+            was_current: AtomicBool::new(false),
+            hash_turns: Turns::for_hashes(),
+            snapshot_turns: Turns::for_snapshots(),
+            stopping,
+        });
+        let standby = Standby::new(&member, lessor.clone())?;
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async {
+            let mut was_removed = was_removed.clone();
+            tokio::select! {
+                Ok(_) = was_removed.wait_for(|removed| *removed) => Err(StartError::Removed),
+                published = member_attributes::publish(&member) => published.map_err(StartError::Publish),
+                // If the sender is gone, the start can no longer be interrupted.
+                Ok(_) = interrupted.wait_for(|stop| *stop) => Err(StartError::Interrupted),
+            }
+        })?;
+        let background =
+            start_background(member.clone(), lessor.clone(), lease_clock, queued_changes)?;
+        let shards = start_shards(member, lessor, hub_queues, ports, client_tls)?;
+        Ok(Self {
+            consensus,
+            runtime,
+            shards,
+            background,
+            stop,
+            addresses,
+            was_removed,
+            standby,
+            _peer_files,
+            _export: export,
+        })
+    }
+
+    /// The addresses that serve clients, with the actual ports in place of port 0.
+    pub fn client_addresses(&self) -> &[ListenAddress] {
+        &self.addresses
+    }
+
+    /// Reports when the member is removed from its cluster. Then it must be stopped and not started
+    /// again.
+    pub fn was_removed(&self) -> Removal {
+        Removal(self.was_removed.clone())
+    }
+
+    /// The handle through which a [follower](crate::standby::Follower) feeds this member.
+    pub fn standby(&self) -> Standby {
+        self.standby.clone()
+    }
+
+    /// Stops the member. It accepts no further calls, gives open ones some time to end, and flushes
+    /// the applied writes.
+    pub fn shutdown(self) {
+        // Transfer the leadership while clients are still served, so that they hardly notice.
+        self.runtime.block_on(self.consensus.hand_over());
+        self.stop.send_replace(true);
+        self.shards.join();
+        if self.background.join().is_err() {
+            tracing::error!("the background thread panicked");
+        }
+        self.runtime.block_on(self.consensus.shutdown());
+    }
+}
+
+/// Waits for the removal of a member from its cluster.
+pub struct Removal(watch::Receiver<bool>);
+
+impl Removal {
+    /// Blocks until the member stops. Returns true if it was removed from the cluster.
+    pub fn wait(mut self) -> bool {
+        let runtime = Builder::new_current_thread().build();
+        runtime.is_ok_and(|runtime| {
+            runtime
+                .block_on(self.0.wait_for(|removed| *removed))
+                .is_ok()
+        })
+    }
+}
+
+/// Fits the configuration and the allocator to the memory that the member may use.
+fn plan_memory(config: &mut Config) -> Budget {
+    let memory_bytes = keystead_platform::memory_bytes();
+    config.fit_to_memory(memory_bytes);
+    let budget_bytes = config.memory_budget_bytes;
+    tracing::info!(budget_bytes, memory_bytes, "the memory budget");
+    keystead_platform::limit_heaps(budget_bytes / BUDGET_PER_HEAP_BYTES);
+    keystead_platform::reuse_freed_memory();
+    Budget::new(budget_bytes, config.max_message_bytes())
+}
+
+fn listen(config: &Config, addresses: &[Listen], flag: &'static str) -> Result<Bound, StartError> {
+    bind(addresses, config.share_ports).map_err(|(address, error)| StartError::Listen {
+        address,
+        flag,
+        error,
+    })
+}
+
+fn raft_config(
+    config: &Config,
+    budget: &Budget,
+    bootstrap: Bootstrap,
+    tls: Option<PeerTls>,
+) -> raft::Config {
+    let limits = Limits {
+        quota_bytes: config.quota_bytes.unwrap_or(-1),
+        answer_bytes: Some(budget.largest_answer_bytes(GRPC_COPIES)),
+    };
+    let placed = raft::Config::at(&config.data_dir, bootstrap.identity, limits);
+    let segment_bytes = config.consensus.wal_segment_bytes;
+    raft::Config {
+        data_dir: placed.data_dir,
+        wal_dir: config.wal_dir.clone(),
+        identity: placed.identity,
+        founders: bootstrap.initial_members,
+        tls,
+        limits,
+        map_bytes: placed.map_bytes,
+        wal_first_segment_bytes: segment_bytes / FIRST_SEGMENT_PART,
+        // Keep one segment of entries for followers that are behind.
+        wal_retained_bytes: segment_bytes,
+        slow_apply: config.warn_after.apply,
+        ..config.consensus.clone()
+    }
+}
+
+/// Starts the thread for the member's own tasks, such as expiring leases and corruption checks.
+fn start_background(
+    member: Arc<LocalMember>,
+    lessor: Arc<Lessor>,
+    lease_clock: Arc<RunningClock<BootClock>>,
+    queued_changes: mpsc::Receiver<QueuedChange>,
+) -> io::Result<JoinHandle<()>> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let mut stopping = member.stopping.clone();
+    let revocations = Revocations::new(member.consensus.clone());
+    let checkpoints = Checkpoints::new(member.consensus.clone());
+    let tasks = [
+        lease_clock.tick().boxed(),
+        lease::reap(lessor.clone(), revocations).boxed(),
+        lease::checkpoint(lessor, checkpoints).boxed(),
+        member_changes::apply_queued(member.clone(), queued_changes).boxed(),
+        sweep(member.tokens.clone()).boxed(),
+        compactor::run(member.clone()).boxed(),
+        async move { corruption::run(&member).await }.boxed(),
+    ];
+    let run = async move {
+        let _aborted_on_drop = JoinSet::from_iter(tasks);
+        let _stopped = stopping.wait_for(|stop| *stop).await;
+    };
+    let thread = thread::Builder::new().name("background".into());
+    thread.spawn(move || runtime.block_on(run))
+}
+
+/// Removes expired tokens from time to time.
+async fn sweep(tokens: Arc<Tokens>) {
+    let mut sweeps = tokio::time::interval(SWEEP);
+    sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        sweeps.tick().await;
+        tokens.sweep();
+    }
+}
+
+fn start_shards(
+    member: Arc<LocalMember>,
+    lessor: Arc<Lessor>,
+    hub_queues: Vec<Arc<HubQueue>>,
+    ports: Vec<(Bound, Traffic)>,
+    tls: Option<Handshakes>,
+) -> io::Result<Shards> {
+    let config = &member.config;
+    let limits = ConnectionLimits {
+        max_message_bytes: config.max_message_bytes(),
+        max_concurrent_streams: config.max_concurrent_streams,
+        keepalive: config.keepalive,
+        drain: DRAIN,
+        budget: member.budget.clone(),
+    };
+    let stopping = member.stopping.clone();
+    StartShards {
+        count: hub_queues.len(),
+        limits,
+        tls,
+        connections: open_files::connection_limit(hub_queues.len())?,
+        handler: move |shard: usize| {
+            let (hub_queue, metrics) = (hub_queues[shard].clone(), &member.metrics.shards[shard]);
+            Services::start(&member, &lessor, hub_queue, metrics.clone())
+        },
+        stopping,
+    }
+    .start(ports)
+}
+
+/// Reads the certificates for clients and starts the threads for TLS handshakes. As in etcd, the certificates are not
+/// read if no port uses them.
+fn client_handshakes(config: &Config) -> Result<Option<Handshakes>, StartError> {
+    let ports = [
+        &config.listen_client,
+        &config.listen_client_http,
+        &config.listen_metrics,
+    ];
+    let is_used = ports
+        .into_iter()
+        .flatten()
+        .any(|listen| listen.encryption != Encryption::Off);
+    let Some(settings) = config.client_tls.clone().filter(|_| is_used) else {
+        return Ok(None);
+    };
+    let acceptor = Acceptor::new(settings, &CLIENT_PROTOCOLS);
+    let acceptor = acceptor.map_err(|error| StartError::Tls("clients", error))?;
+    Ok(Some(Handshakes::start(
+        acceptor,
+        "tls-client",
+        shard_count(config),
+    )?))
+}
+
+/// Reads the certificates for members. One thread is enough for their few handshakes.
+fn peer_tls(config: &Config) -> Result<Option<PeerTls>, StartError> {
+    let Some(settings) = config.peer_tls.clone() else {
+        return Ok(None);
+    };
+    let unusable = |error| StartError::Tls("members", error);
+    let connector = Connector::new(settings.clone()).map_err(unusable)?;
+    let acceptor = Acceptor::new(settings, &[]).map_err(unusable)?;
+    Ok(Some(PeerTls {
+        connector: Arc::new(connector),
+        handshakes: Arc::new(Handshakes::start(acceptor, "tls-peer", 1)?),
+        local_ip: config.peer_local_ip,
+    }))
+}
+
+fn shard_count(config: &Config) -> usize {
+    match config.shards {
+        0 => thread::available_parallelism().map_or(1, usize::from),
+        count => count,
+    }
+}

@@ -1,0 +1,56 @@
+//! What an operator must know about the cluster's role. The RPC Status, `/health` and the metrics all take it from here.
+
+use keystead_proto::internal::{Role, Stage};
+
+use super::replicator::{Report, Rival};
+use crate::member::local_member::LocalMember;
+
+/// The replicated state and the follower's report, judged together.
+pub(crate) struct Standing {
+    /// Empty if the member has no follower.
+    pub(crate) report: Report,
+    /// The most urgent problem, and what to do.
+    pub(crate) problem: Option<String>,
+    pub(crate) two_primaries: bool,
+    /// Whether this is the older of two primaries, which load balancers must not use.
+    pub(crate) is_superseded: bool,
+}
+
+impl LocalMember {
+    pub(crate) fn standing(&self) -> Standing {
+        let follower = self.config.follower.as_ref();
+        let report = follower.map(|it| it.report()).unwrap_or_default();
+        let (lineage, is_primary) = (self.reader.lineage(), self.role() == Role::Primary);
+        let successor = lineage.successor.as_ref();
+        let forced = successor.filter(|it| is_primary && it.stage() == Stage::Forced);
+        let rival = report.rival.filter(|_| is_primary);
+        let problem = match (forced, lineage.promotion.as_ref().map(|it| it.stage())) {
+            (Some(successor), _) => Some(format!(
+                "the cluster at {} has taken over, and this one accepts writes too; use `keystead standby demote` here, \
+                 or stop that cluster and use `keystead standby resume` here",
+                successor.client_urls.join(",")
+            )),
+            _ if !lineage.hold.is_empty() => Some(format!(
+                "{}; this cluster keeps its data and follows nothing. Serve them with `keystead standby promote --force`, \
+                 or save a snapshot and then use `keystead standby resume` or start with empty data directories",
+                lineage.hold
+            )),
+            (_, Some(Stage::Begun)) => Some(
+                "a promotion is under way or was interrupted, and the source may be stopped; finish it with `keystead \
+                 standby promote`, or end it with `keystead standby abort`"
+                    .to_owned(),
+            ),
+            (_, Some(Stage::Aborted)) => Some(
+                "a promotion was aborted, but the source may still be stopped; repeat `keystead standby abort`"
+                    .to_owned(),
+            ),
+            _ => report.problem.clone(),
+        };
+        Standing {
+            problem,
+            two_primaries: forced.is_some() || rival.is_some(),
+            is_superseded: forced.is_some() || rival == Some(Rival::Newer),
+            report,
+        }
+    }
+}
