@@ -249,8 +249,8 @@ mod key_range;
 mod kv;
 mod lease;
 mod lock;
-pub mod locks;
 mod maintenance;
+pub mod mutex;
 mod namespace;
 mod options;
 mod platform;
@@ -304,6 +304,9 @@ pub use maintenance::downgrade::{ClusterVersion, DowngradeStep};
 pub use maintenance::hash::Hash;
 pub use maintenance::snapshot::{SavedSnapshot, Snapshot, SnapshotProgress};
 pub use maintenance::status::{Downgrade, Status};
+/// The earlier name of [`mutex`].
+#[doc(hidden)]
+pub use mutex as locks;
 pub use options::{CallOptions, ConnectOptions, Credentials, Identity, Tls};
 pub use platform::public::*;
 pub use process::Process;

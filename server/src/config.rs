@@ -17,7 +17,7 @@ pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
 use crate::budget;
-use crate::standby::replicator::Follower;
+use crate::standby::replicator::Replicator;
 
 /// The etcd release that this member behaves like and reports by default.
 pub const REPORTED_VERSION: &str = "3.6.16";
@@ -126,7 +126,7 @@ pub struct Config {
     pub bcrypt_cost: u32,
     /// Follows the source, if the member is a standby. With it, a member without data serves none until it has copied
     /// those of the source.
-    pub follower: Option<Arc<dyn Follower>>,
+    pub replicator: Option<Arc<dyn Replicator>>,
     /// The settings of consensus and storage. The start replaces those that follow from the fields
     /// above or from the data directory, such as the paths, ids and certificates.
     pub consensus: raft::Config,
@@ -320,7 +320,7 @@ impl Default for Config {
             traces: None,
             warn_after: WarnAfter::default(),
             bcrypt_cost: DEFAULT_BCRYPT_COST,
-            follower: None,
+            replicator: None,
             consensus: default_consensus(),
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_facade::fork::OnePerProcess;
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{logs, runtime};
 
 /// How long one callback may keep others waiting. It is a lock's default TTL.

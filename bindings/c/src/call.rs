@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use keystead_facade as facade;
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{Bytes, Completions, Error, Guard, Op, Result};
 
 use crate::backlog::{self, STALL_SECS};

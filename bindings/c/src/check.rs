@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_void};
 use std::sync::Arc;
 
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{Check, CheckOptions, CheckRunner, Error, Op, Result, runtime};
 
 use crate::arguments::{Options, flag, optional_text, options, path, time};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keystead_facade::Op;
-use keystead_facade::locks::{Condvar, Mutex};
+use keystead_facade::mutex::{Condvar, Mutex};
 
 /// The delivery of one result. Clones belong to the same call.
 #[derive(Clone, Default)]

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use keystead_facade::fork::OnePerProcess;
-use keystead_facade::locks::{Condvar, Mutex};
+use keystead_facade::mutex::{Condvar, Mutex};
 use keystead_facade::{platform, runtime};
 
 use crate::last_exit_handler;

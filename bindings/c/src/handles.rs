@@ -5,7 +5,7 @@ use std::any::Any;
 use std::ffi::c_void;
 
 use keystead_facade::fork::{OnePerProcess, generation};
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{Error, Result};
 use slotmap::{DefaultKey, Key as _, KeyData, SlotMap};
 

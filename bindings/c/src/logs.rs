@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
 use keystead_facade::fork::OnePerProcess;
-use keystead_facade::locks::Mutex;
 use keystead_facade::logs::{self, Severity};
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{Result, runtime};
 
 use crate::arguments::numbered;

@@ -5,7 +5,7 @@ use std::ffi::{c_char, c_void};
 
 use bumpalo::Bump;
 use keystead_facade::fork::OnePerProcess;
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 
 use crate::arguments::ks_bytes;
 use crate::handles;

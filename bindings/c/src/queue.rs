@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ffi::{c_int, c_void};
 use std::sync::Arc;
 
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{Completions, Error, Result};
 
 use crate::error::{ks_error, now, tell};

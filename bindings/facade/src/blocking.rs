@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime as Tokio};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::Tls;
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use keystead_probes::Probe;
 use tokio::sync::{mpsc, oneshot};
 

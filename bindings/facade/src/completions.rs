@@ -6,7 +6,7 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 
 use crate::bell::Bell;
 

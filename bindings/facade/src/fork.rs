@@ -113,7 +113,7 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    use keystead_client::locks::{Condvar, Mutex};
+    use keystead_client::mutex::{Condvar, Mutex};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Once;
 use std::time::SystemTime;
 
-use keystead_client::locks::{Condvar, Mutex};
+use keystead_client::mutex::{Condvar, Mutex};
 use tracing::field::{Field, Visit};
 use tracing::metadata::LevelFilter;
 use tracing::span::{Attributes, Id, Record as SpanRecord};

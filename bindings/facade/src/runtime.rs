@@ -13,7 +13,7 @@ use arc_swap::ArcSwapOption;
 use futures::stream::{FuturesUnordered, StreamExt};
 use futures::task::AtomicWaker;
 use keystead_client as client;
-use keystead_client::locks::{Condvar, Mutex};
+use keystead_client::mutex::{Condvar, Mutex};
 use tokio::runtime::{Builder, Handle, Runtime as Tokio};
 
 use crate::bell::Bell;

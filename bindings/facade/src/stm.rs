@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use keystead_client::{Isolation, KeyRange, Put, StmRuns};
 
 use crate::call::Call;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_client as client;
-use keystead_client::locks::{Condvar, Mutex};
+use keystead_client::mutex::{Condvar, Mutex};
 
 use crate::bell::Bell;
 use crate::error::{Error, Result};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use keystead_client::bytes::Bytes;
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use keystead_client::{Change, Header, KeyValue, Updater};
 
 use crate::call::Call;

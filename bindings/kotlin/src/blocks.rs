@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 
 /// By their addresses. A block is lent only while one thread fills or reads it.
 static LENT: LazyLock<Mutex<HashMap<i64, Vec<u8>>>> = LazyLock::new(Mutex::default);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{Check, CheckOptions, CheckRunner, Error, Result};
 
 use crate::arguments::Arguments;

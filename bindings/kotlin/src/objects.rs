@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::LazyLock;
 
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use keystead_facade::{Error, Result};
 use slotmap::{DefaultKey, Key as _, KeyData, SlotMap};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keystead_facade as facade;
 use keystead_facade::Completions;
-use keystead_facade::locks::Mutex;
+use keystead_facade::mutex::Mutex;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 

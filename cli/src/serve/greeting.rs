@@ -75,7 +75,7 @@ impl Greeting {
             name: config.name.clone(),
             data_dir: absolute(&config.data_dir),
             has_peers: others.count() > 0 || config.discovery.is_some(),
-            has_source: config.follower.is_some(),
+            has_source: config.replicator.is_some(),
             encryption: encryption.map(|listen| listen.encryption).collect(),
             tls_options: config
                 .client_tls

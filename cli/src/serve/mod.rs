@@ -26,7 +26,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 
 use keystead_server::{Config, RunningMember, StartError};
-use keystead_standby::Follower;
+use keystead_standby::SourceReplicator;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use tokio::sync::watch;
@@ -68,7 +68,7 @@ pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitC
 struct Start {
     config: Config,
     /// Feeds the member if it has `--standby-of`.
-    follower: Option<Arc<Follower>>,
+    replicator: Option<Arc<SourceReplicator>>,
     /// Whether the member stops when the standard input ends.
     stops_with_stdin: bool,
     /// What to tell the person at the terminal, if there is one.
@@ -83,18 +83,18 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
         "keystead"
     };
     let mut config = config::build(given, suffix)?;
-    let follower = flags::standby::source(given)?
-        .map(Follower::new)
+    let replicator = flags::standby::source(given)?
+        .map(SourceReplicator::new)
         .transpose();
-    let follower = follower.map_err(|error| format!("--standby-of: {error}"))?;
-    let follower = follower.map(Arc::new);
-    config.follower = follower.clone().map(|follower| follower as _);
+    let replicator = replicator.map_err(|error| format!("--standby-of: {error}"))?;
+    let replicator = replicator.map(Arc::new);
+    config.replicator = replicator.clone().map(|replicator| replicator as _);
     let greeting = Greeting::of(program, given, &config, io::stderr().is_terminal());
     let quiets_log = greeting.as_ref().is_some_and(|it| it.quiets_log);
     let start = Start {
         greeting,
         config,
-        follower,
+        replicator,
         stops_with_stdin: given.switch(STOP_WITH_STDIN)?,
     };
     let mut usual = Log::default();
@@ -199,7 +199,7 @@ fn run(start: Start) -> ExitCode {
             };
         }
     };
-    let following = start.follower.map(|it| it.start(member.standby()));
+    let following = start.replicator.map(|it| it.start(member.standby()));
     let following = match following.transpose() {
         Ok(following) => following,
         Err(error) => {

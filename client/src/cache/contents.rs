@@ -13,7 +13,7 @@ use super::CacheView;
 use super::subscription::Inbox;
 use crate::error::{Error, Result};
 use crate::key_range::KeyRange;
-use crate::locks::RwLock;
+use crate::mutex::RwLock;
 use crate::watch::notice::{Event, EventKind};
 
 /// The state that all readers share.

@@ -8,7 +8,7 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::kv::range::Range;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 
 /// The reads of one cache.
 #[derive(Default)]

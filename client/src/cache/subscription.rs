@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use super::{Cache, CacheView};
 use crate::error::Result;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::watch::notice::Event;
 
 /// The most changes queued for a reader.

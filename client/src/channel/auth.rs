@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use http::HeaderValue;
 
 use super::connection::Connection;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::options::Credentials;
 
 /// The credentials and the current token.

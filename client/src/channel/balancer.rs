@@ -25,7 +25,7 @@ use super::dial::{DialError, Dialler};
 use super::failure::Failure;
 use super::srv::Srv;
 use crate::backoff::ATTEMPTS;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::telemetry::{self, ConnectionEvent};
 
 /// What drives a connection.

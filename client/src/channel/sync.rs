@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::{Address, Channel, rpc};
 use crate::error::Result;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::options::CallOptions;
 
 /// The task for periodic updates. It starts with the first call, and ends when this value is dropped or the client is

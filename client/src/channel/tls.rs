@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::options::Tls;
 
 /// Wraps sockets in TLS.

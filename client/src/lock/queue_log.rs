@@ -8,7 +8,7 @@ use tokio::sync::watch::Receiver;
 
 use super::turn::{Ahead, Deletion, Place};
 use crate::error::{Error, Kind, Result};
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::namespace::Namespace;
 
 /// The deletions to remember. A lock that misses one reads the queue again.

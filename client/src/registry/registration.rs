@@ -15,7 +15,7 @@ use super::subject::Subject;
 use super::task::RegistrationTask;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::session::source::DEFAULT_TTL;
 use crate::session::state::Loss;
 use crate::session::task::session_lost;

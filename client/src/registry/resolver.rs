@@ -13,7 +13,7 @@ use crate::cache::Cache;
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::session::source::DEFAULT_TTL;
 
 /// Which service to follow, and how to choose among its endpoints.

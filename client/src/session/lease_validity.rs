@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::clock::Moment;
 use super::state::{Loss, SessionState};
 use crate::header::Header;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::telemetry::{SessionChange, Sink};
 
 /// How late the renewing task may run before the process counts as paused.

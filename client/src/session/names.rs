@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use bytes::Bytes;
 
 /// The numbers in use below each prefix.

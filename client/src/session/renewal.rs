@@ -17,7 +17,7 @@ use crate::backoff::ATTEMPTS;
 use crate::channel::{Channel, Receiver, Sender, rpc};
 use crate::error::{Error, Kind, Result};
 use crate::lease::ttl;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::options::CallOptions;
 
 /// The most leases on one stream. A server processes the messages of a stream in sequence, so a slow one delays at most

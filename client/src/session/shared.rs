@@ -18,7 +18,7 @@ use super::task::{SessionHandle, session_lost};
 use crate::channel::{Boxed, Channel, rpc};
 use crate::error::{Error, Kind, Result};
 use crate::lease::{self, ttl_secs};
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::options::CallOptions;
 
 /// How often a new session asks for a lease. The first request may have waited for a connection, the second for an

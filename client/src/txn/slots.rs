@@ -8,7 +8,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore};
 
 use crate::channel::Boxed;
 use crate::error::Result;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::session::task::SessionHandle;
 
 /// The most concurrent transactions for each client and namespace, and so the most slot keys. Others wait.

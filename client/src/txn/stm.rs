@@ -16,7 +16,7 @@ use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::Range;
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn};
 

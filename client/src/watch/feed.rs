@@ -22,7 +22,7 @@ use tonic::Code;
 use super::fragments::{Chunk, PartialRevision, Reassembler};
 use super::notice::{Lag, Notice, ResetCause};
 use crate::error::{Error, Kind};
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 
 /// A watch and its buffer.
 pub(super) struct Feed {

@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::kv::scan::{Scan, Scanner};
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 
 /// One pass over the state.
 pub(super) struct Resync {

@@ -14,7 +14,7 @@ use crate::backoff::ATTEMPTS;
 use crate::channel::Effect;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 
 /// A running watch. It reconnects by itself, and ends when it is cancelled or dropped; neither waits.
 ///

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http_body::Frame;
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use tonic::Status;
 use tonic::body::Body;
 

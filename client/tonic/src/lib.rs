@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use http::request::Parts;
 use http::{Request, Response};
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use keystead_client::{Endpoint, Pick, Resolver};
 use tokio::sync::Notify;
 use tonic::body::Body;

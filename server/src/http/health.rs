@@ -5,7 +5,7 @@ use http::{Response, StatusCode, header};
 use keystead_proto::internal::Role;
 use serde::Serialize;
 
-use super::probes::read;
+use super::readiness::read;
 use super::{Answer, PLAIN_TEXT, query, refuse_other_than_get, text};
 use crate::member::local_member::LocalMember;
 

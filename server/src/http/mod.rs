@@ -6,8 +6,8 @@ mod access;
 mod gateway;
 mod health;
 mod pages;
-mod probes;
 mod query;
+mod readiness;
 mod redirect;
 mod ui;
 
@@ -60,7 +60,7 @@ async fn route(member: &LocalMember, request: HttpRequest, find_rpc: FindRpc) ->
         "/metrics" => return pages::metrics(member),
         _ => {}
     }
-    if let Some(probe) = probes::find(path) {
+    if let Some(probe) = readiness::find(path) {
         return probe.answer(member, head).await;
     }
     if request.traffic == Traffic::Metrics {

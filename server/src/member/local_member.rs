@@ -61,7 +61,7 @@ pub struct LocalMember {
     pub(crate) passwords: Passwords,
     /// Whether the member has caught up with the cluster at least once since it started.
     pub(crate) was_current: AtomicBool,
-    /// Whether the member has a follower and may still be without data.
+    /// Whether the member has a replicator and may still be without data.
     pub(crate) awaits_source: AtomicBool,
     /// Notified when open calls must end because of the cluster's role.
     pub(crate) interruptions: watch::Receiver<()>,

@@ -223,7 +223,7 @@ impl RunningMember {
         let (stop, stopping) = watch::channel(false);
         let member = Arc::new(LocalMember {
             passwords: Passwords::new(config.bcrypt_cost),
-            awaits_source: AtomicBool::new(config.follower.is_some()),
+            awaits_source: AtomicBool::new(config.replicator.is_some()),
             interruptions,
             metrics,
             traces: export.as_ref().map(Export::traces),
@@ -279,7 +279,7 @@ impl RunningMember {
         Removal(self.was_removed.clone())
     }
 
-    /// The handle through which a [follower](crate::standby::Follower) feeds this member.
+    /// The handle through which a [replicator](crate::standby::Replicator) feeds this member.
     pub fn standby(&self) -> Standby {
         self.standby.clone()
     }

@@ -23,7 +23,7 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
         "1 while this member knows that both its cluster and another one with the same history accept writes.",
         f64::from(u8::from(standing.two_primaries)),
     );
-    if member.config.follower.is_none() || current == Role::Primary {
+    if member.config.replicator.is_none() || current == Role::Primary {
         return;
     }
     let report = standing.report;

@@ -1,4 +1,4 @@
-//! Why a standby did not take changes of its source, and what the follower can do about it.
+//! Why a standby did not take changes of its source, and what the replicator can do about it.
 
 use std::path::Path;
 

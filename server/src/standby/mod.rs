@@ -1,7 +1,7 @@
 //! The member's side of a standby: it puts the changes of a source into its own log.
 //!
 //! ```text
-//! source ─► Follower ─► Standby::apply, load ─► records FOLLOW ─► the standby's log ─► every member
+//! source ─► Replicator ─► Standby::apply, load ─► records FOLLOW ─► the standby's log ─► every member
 //! ```
 //! A standby is an ordinary cluster. Each record names the place in the source's changes at which it begins, and the
 //! replicated state refuses it anywhere else. So no change is applied twice, whichever member leads.
@@ -30,7 +30,7 @@ use tokio::sync::mpsc;
 
 pub use error::StandbyError;
 pub use history::Page;
-pub use replicator::{Follower, HandedOver, Report, Rival};
+pub use replicator::{HandedOver, Replicator, Report, Rival};
 
 use crate::lease::{Lessor, Renewal, Renewals};
 use crate::member::local_member::LocalMember;
@@ -79,7 +79,7 @@ impl Standby {
         if scratch_dir.exists() {
             fs::remove_dir_all(&scratch_dir)?;
         }
-        if member.config.follower.is_some() {
+        if member.config.replicator.is_some() {
             fs::create_dir_all(&scratch_dir)?;
         }
         Ok(Self {

@@ -8,7 +8,7 @@ use keystead_proto::internal::Promotion;
 
 /// Follows a source beside a member. Each call must limit its own time, because a promotion goes on when its client has
 /// left. Its error is the cause, for the operator.
-pub trait Follower: Send + Sync {
+pub trait Replicator: Send + Sync {
     /// How far this member is behind. Must not block.
     fn report(&self) -> Report;
 
@@ -59,9 +59,9 @@ pub struct HandedOver {
     pub warnings: Vec<String>,
 }
 
-impl fmt::Debug for dyn Follower {
+impl fmt::Debug for dyn Replicator {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_tuple("Follower")
+        out.debug_tuple("Replicator")
             .field(&self.report().source)
             .finish()
     }

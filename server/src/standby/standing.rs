@@ -5,9 +5,9 @@ use keystead_proto::internal::{Role, Stage};
 use super::replicator::{Report, Rival};
 use crate::member::local_member::LocalMember;
 
-/// The replicated state and the follower's report, judged together.
+/// The replicated state and the replicator's report, judged together.
 pub(crate) struct Standing {
-    /// Empty if the member has no follower.
+    /// Empty if the member has no replicator.
     pub(crate) report: Report,
     /// The most urgent problem, and what to do.
     pub(crate) problem: Option<String>,
@@ -18,8 +18,8 @@ pub(crate) struct Standing {
 
 impl LocalMember {
     pub(crate) fn standing(&self) -> Standing {
-        let follower = self.config.follower.as_ref();
-        let report = follower.map(|it| it.report()).unwrap_or_default();
+        let replicator = self.config.replicator.as_ref();
+        let report = replicator.map(|it| it.report()).unwrap_or_default();
         let (lineage, is_primary) = (self.reader.lineage(), self.role() == Role::Primary);
         let successor = lineage.successor.as_ref();
         let forced = successor.filter(|it| is_primary && it.stage() == Stage::Forced);

@@ -15,7 +15,7 @@ use crate::domain::Domain;
 use crate::error::{Error, MAX_TTL_SECS};
 use crate::http;
 use crate::metrics::Metrics;
-use crate::registry::{Catalog, Follower};
+use crate::registry::{Catalog, CatalogUpdater};
 
 /// How many ports the system may choose. One that is free for TCP is rarely taken for UDP.
 const PORT_ATTEMPTS: usize = 8;
@@ -114,7 +114,7 @@ impl Nameserver {
             catalog: catalog.clone(),
             metrics: metrics.clone(),
         });
-        let follower = Follower::new(self.prefix, self.domain, catalog.clone());
+        let updater = CatalogUpdater::new(self.prefix, self.domain, catalog.clone());
         let http = async {
             let Some((listener, address)) = self.http else {
                 return pending().await;
@@ -123,7 +123,7 @@ impl Nameserver {
             http::serve(listener, catalog, metrics).await
         };
         tokio::select! {
-            ended = follower.run(client) => ended.map_err(Error::Registry),
+            ended = updater.run(client) => ended.map_err(Error::Registry),
             error = udp::serve(self.udp, responder.clone()) => Err(Error::Receive(error)),
             never = tcp::serve(self.tcp, responder) => match never {},
             never = http => match never {},

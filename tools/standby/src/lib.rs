@@ -1,4 +1,4 @@
-//! Keeps a standby in step with its source. The binary runs a [`Follower`] beside every member of a standby.
+//! Keeps a standby in step with its source. The binary runs a [`SourceReplicator`] beside every member of a standby.
 //!
 //! ```text
 //! every member  monitor    asks the source each second who it is and how far it has come
@@ -6,18 +6,18 @@
 //! the leader    follow     applies the source's feed, and loads a snapshot where the feed cannot continue
 //!               leases     after a promotion, renews the leases that clients still renew at the old etcd
 //! ```
-//! The follower stores nothing. Its place is part of the replicated state, so any leader continues there.
+//! The replicator stores nothing. Its place is part of the replicated state, so any leader continues there.
 
 mod compare;
 mod fence;
 mod follow;
-mod follower;
 mod hand_over;
 mod leases;
 mod member;
 mod monitor;
 mod problem;
 mod progress;
+mod replicator;
 mod source;
 
-pub use follower::{Follower, Following};
+pub use replicator::{Following, SourceReplicator};

@@ -1,4 +1,4 @@
-//! What the follower's tasks share: the member, its source, and the rule for which source it may follow.
+//! What the replicator's tasks share: the member, its source, and the rule for which source it may follow.
 
 use std::time::Duration;
 

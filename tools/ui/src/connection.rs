@@ -10,7 +10,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use tokio::net::TcpStream;
 
 use crate::routes::{Routes, WatchAccepted};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use http::HeaderValue;
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use keystead_client::relay::Relay;
 use keystead_client::{Client, Code, ConnectOptions};
 use keystead_proto::etcdserverpb::{Member, MemberListResponse};

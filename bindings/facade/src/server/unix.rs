@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use keystead_client::RegisteredDescriptor;
-use keystead_client::locks::Mutex;
+use keystead_client::mutex::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;

@@ -20,7 +20,7 @@ use self::watch_stream::WatchStream;
 use super::feed::{Feed, Settings};
 use crate::channel::{Channel, Effect, Failure};
 use crate::error::{Error, Result};
-use crate::locks::Mutex;
+use crate::mutex::Mutex;
 use crate::options::{CallOptions, ConnectOptions};
 
 /// When a silent stream is checked.

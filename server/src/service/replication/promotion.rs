@@ -1,4 +1,4 @@
-//! A standby's side of a promotion and of its abort. `keystead_state` has the rules, and the follower calls the source.
+//! A standby's side of a promotion and of its abort. `keystead_state` has the rules, and the replicator calls the source.
 
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
@@ -9,7 +9,7 @@ use keystead_state::{Conflict, Refusal};
 use crate::error::{Code, GrpcStatus};
 use crate::member::local_member::LocalMember;
 use crate::standby::cluster_role::client_urls;
-use crate::standby::replicator::{Follower, HandedOver};
+use crate::standby::replicator::{HandedOver, Replicator};
 
 const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are two primaries now; stop it, or use \
                            `keystead standby demote` there";
@@ -48,7 +48,7 @@ pub(super) async fn promote(
                 "the cluster is demoted, and another one may have taken over; if none has, promote it with --force",
             ));
         }
-        Role::Standby => match take_over(member, follower(member)?).await {
+        Role::Standby => match take_over(member, replicator(member)?).await {
             Ok(handed_over) => done = handed_over,
             // Another request has finished the promotion.
             Err(_) if member.role() == Role::Primary => {}
@@ -66,7 +66,7 @@ pub(super) async fn promote(
 /// Begins a promotion, or continues the one that was interrupted.
 async fn take_over(
     member: &LocalMember,
-    follower: &dyn Follower,
+    replicator: &dyn Replicator,
 ) -> Result<HandedOver, GrpcStatus> {
     let new = Promotion {
         id: member.random_id(),
@@ -76,7 +76,7 @@ async fn take_over(
     member.step(Step::Promotion(new)).await?;
     let promotion = member.reader.lineage().promotion.clone();
     let promotion = promotion.ok_or(Refusal::Conflict(Conflict::Ended))?;
-    let warnings = match follower.prepare(promotion.clone()).await {
+    let warnings = match replicator.prepare(promotion.clone()).await {
         Ok(warnings) => warnings,
         Err(cause) if promotion.stage() == Stage::Checking => {
             // If this fails too, the next promotion continues this one.
@@ -89,7 +89,7 @@ async fn take_over(
     };
     advance(member, &promotion, Stage::Begun).await?;
     let id = promotion.id;
-    let handed_over = follower.hand_over(promotion).await;
+    let handed_over = replicator.hand_over(promotion).await;
     let mut handed_over = handed_over.map_err(|cause| unfinished(member, &cause))?;
     handed_over.warnings.extend(warnings);
     let take_over = TakeOver {
@@ -145,7 +145,7 @@ pub(super) async fn abort(member: &LocalMember, role: Role) -> Result<AbortRespo
     let current = member.reader.lineage().promotion.clone();
     // A promotion that had not begun is forgotten at once.
     if let Some(aborted) = current.filter(|it| it.id == promotion.id) {
-        warnings = follower(member)?.release(aborted).await.map_err(|cause| {
+        warnings = replicator(member)?.release(aborted).await.map_err(|cause| {
             refused(format!(
                 "the promotion never finishes, but the source may still be stopped; repeat the command. The cause: {cause}"
             ))
@@ -166,8 +166,8 @@ async fn advance(member: &LocalMember, promotion: &Promotion, stage: Stage) -> R
     member.step(Step::Promotion(next)).await
 }
 
-fn follower(member: &LocalMember) -> Result<&dyn Follower, GrpcStatus> {
-    member.config.follower.as_deref().ok_or_else(|| {
+fn replicator(member: &LocalMember) -> Result<&dyn Replicator, GrpcStatus> {
+    member.config.replicator.as_deref().ok_or_else(|| {
         refused(
             "this member cannot call the source, because it runs without --standby-of; ask another member, or use \
              `keystead standby promote --force` if the source is gone",

@@ -18,7 +18,7 @@ use super::calls::{Call, Client, Ended};
 use super::lock::{lock, waiting};
 use super::watch::watching;
 use super::{Running, everything, get, put};
-use crate::standby::{Follower, HandedOver, Report, Standby, StandbyError};
+use crate::standby::{HandedOver, Replicator, Report, Standby, StandbyError};
 use crate::testing::TIMEOUT;
 
 const SOURCE_ID: u64 = 0xc1;
@@ -30,10 +30,10 @@ const CURSOR: Cursor = Cursor {
     digest: 0,
 };
 
-/// A follower whose hand-over has this result.
+/// A replicator whose hand-over has this result.
 struct Scripted(Result<HandedOver, String>);
 
-impl Follower for Scripted {
+impl Replicator for Scripted {
     fn report(&self) -> Report {
         Report::default()
     }
@@ -62,7 +62,7 @@ fn run(test: impl Future<Output = ()>) {
 }
 
 fn start_standby(hand_over: Result<HandedOver, String>) -> Running {
-    Running::start_with(|config| config.follower = Some(Arc::new(Scripted(hand_over))))
+    Running::start_with(|config| config.replicator = Some(Arc::new(Scripted(hand_over))))
 }
 
 fn handle(running: &Running) -> Standby {

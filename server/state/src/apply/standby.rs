@@ -169,7 +169,7 @@ impl State {
             _ => {}
         }
         // A refusal must come before the first change.
-        role::bumped(last + 1, take_over.bump_revision)?;
+        cluster_role::bumped(last + 1, take_over.bump_revision)?;
         if role == Role::Loading && last > whole && !failpoint!(PromoteHalfLoaded) {
             let (writer, lessor) = (&mut self.writer, &self.shared.lessor);
             roll_back(&self.store, writer, lessor, whole, &mut changes.leases)?;
@@ -214,7 +214,7 @@ impl State {
 
     fn bump(&mut self, revisions: u64, changes: &mut Changes) -> Result<(), Refusal> {
         if revisions > 0 {
-            changes.compacted = Some(role::bump(&mut self.writer, revisions)?);
+            changes.compacted = Some(cluster_role::bump(&mut self.writer, revisions)?);
         }
         Ok(())
     }

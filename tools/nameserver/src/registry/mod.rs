@@ -1,17 +1,17 @@
 //! The nameserver's copy of the registry.
 //!
-//! `follower` applies the watch to `registrations`, which knows every key. For each service that changed, it builds a
+//! `updater` applies the watch to `registrations`, which knows every key. For each service that changed, it builds a
 //! new `service` from its `instance`s and puts it into the `catalog`, which the listeners read.
 
 mod catalog;
-mod follower;
 mod instance;
 mod location;
 mod registrations;
 mod service;
+mod updater;
 
 pub(crate) use catalog::{Catalog, Freshness, SharedCatalog};
-pub(crate) use follower::Follower;
 pub(crate) use instance::Instance;
 pub(crate) use location::Host;
 pub(crate) use service::Service;
+pub(crate) use updater::CatalogUpdater;

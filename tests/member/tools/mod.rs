@@ -1,6 +1,6 @@
 //! Backups and standbys.
 
 mod backup;
+mod demoted;
 mod feed;
-mod roles;
 mod standby;

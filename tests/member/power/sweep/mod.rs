@@ -48,7 +48,8 @@ async fn a_failed_start_loses_no_data() {
 
 #[tokio::test]
 async fn a_failed_migration_of_an_earlier_release_loses_no_data() {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("upgrade/directories/2611bff.tar.gz");
+    let archive =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("member/upgrade/directories/2611bff.tar.gz");
     let unpacked = tempfile::tempdir().expect("a directory");
     let mut tar = Command::new("tar");
     assert!(succeeds(

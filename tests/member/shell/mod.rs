@@ -1,4 +1,4 @@
-//! What `keystead` has beyond etcdctl, on Keystead and on etcd. `tests/conformance/etcdctl` compares the rest.
+//! What `keystead` has beyond etcdctl, on Keystead and on etcd. `tests/oracle/compare-etcdctl` compares the rest.
 
 mod coordination;
 mod downgrade;

@@ -1,4 +1,4 @@
-//! The follower as the binary and the member see it. All its work runs on one thread of its own.
+//! The replicator as the binary and the member see it. All its work runs on one thread of its own.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -20,7 +20,7 @@ use crate::{follow, hand_over, leases, monitor};
 
 /// Follows a source beside a member. The member's configuration needs it before the member starts, so it begins its work
 /// in a second step.
-pub struct Follower {
+pub struct SourceReplicator {
     /// For the feed and its snapshots.
     bulk: Client,
     /// For all other calls.
@@ -28,12 +28,12 @@ pub struct Follower {
     started: OnceLock<(Arc<Member>, Handle)>,
 }
 
-/// Stops the follower when it is dropped.
+/// Stops the replicator when it is dropped.
 pub struct Following {
     _stop: oneshot::Sender<()>,
 }
 
-impl Follower {
+impl SourceReplicator {
     /// Prepares to follow the source that `options` name, without connecting.
     ///
     /// # Errors
@@ -51,10 +51,10 @@ impl Follower {
         })
     }
 
-    /// Begins to feed the member, which must have this follower in its configuration.
+    /// Begins to feed the member, which must have this replicator in its configuration.
     ///
     /// # Errors
-    /// The thread could not be started, or the follower was started before.
+    /// The thread could not be started, or the replicator was started before.
     pub fn start(&self, standby: Standby) -> io::Result<Following> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let member = Arc::new(Member {
@@ -66,10 +66,10 @@ impl Follower {
             wants_refresh: watch::Sender::new(false),
         });
         let started = self.started.set((member.clone(), runtime.handle().clone()));
-        started.map_err(|_| io::Error::other("the follower was started before"))?;
+        started.map_err(|_| io::Error::other("the replicator was started before"))?;
         let feed = keystead_feed::Source::new(self.bulk.clone());
         let (stop, stopped) = oneshot::channel();
-        let thread = std::thread::Builder::new().name("follower".to_owned());
+        let thread = std::thread::Builder::new().name("replicator".to_owned());
         thread.spawn(move || {
             runtime.block_on(async {
                 tokio::select! {
@@ -85,7 +85,7 @@ impl Follower {
         Ok(Following { _stop: stop })
     }
 
-    /// Runs a part of a promotion on the follower's thread.
+    /// Runs a part of a promotion on the replicator's thread.
     fn spawn<T: Send + 'static, F: Future<Output = Result<T, Problem>> + Send + 'static>(
         &self,
         part: impl FnOnce(Arc<Member>) -> F,
@@ -100,7 +100,7 @@ impl Follower {
     }
 }
 
-impl standby::Follower for Follower {
+impl standby::Replicator for SourceReplicator {
     fn report(&self) -> Report {
         let report = self.started.get().map(|(member, _)| {
             let (place, now) = (member.standby.place(), Instant::now());

@@ -82,7 +82,7 @@ fn installed(name: &str) -> Option<PathBuf> {
 
 /// The first block in this language on the manual's page.
 fn recipe(language: &str) -> &'static str {
-    let page = include_str!("../../docs/dns.md");
+    let page = include_str!("../../../docs/dns.md");
     let block = page.split_once(&format!("```{language}\n"));
     let block = block.and_then(|(_, rest)| rest.split_once("```"));
     block.expect("the page has such a block").0

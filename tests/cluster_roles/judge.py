@@ -1,6 +1,6 @@
 """Lets an operator change the roles of three clusters under faults, beside a backup, and checks the rules of ledger.py.
 
-tests/roles/run starts it. Without an option it runs the fixed schedules and the planted bugs.
+tests/cluster_roles/run starts it. Without an option it runs the fixed schedules and the planted bugs.
 """
 
 import argparse
@@ -106,9 +106,9 @@ def judge(run: Run, is_verbose: bool) -> Counter[str] | None:
 
 
 def skip(reason: str) -> None:
-    print(f"skipped tests/roles, {reason}")
+    print(f"skipped tests/cluster_roles, {reason}")
     with Path(os.environ.get("KEYSTEAD_SKIPS", os.devnull)).open("a") as skips:
-        skips.write(f"tests/roles, {reason}\n")
+        skips.write(f"tests/cluster_roles, {reason}\n")
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ fn earlier_release() -> Option<PathBuf> {
         return Some(binary.into());
     }
     is_long().then(|| {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("upgrade/build-earlier");
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("member/upgrade/build-earlier");
         let built = Command::new(script).output().expect("the script runs");
         assert!(
             built.status.success(),

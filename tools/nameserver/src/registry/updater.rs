@@ -18,7 +18,7 @@ const BATCH_CHANGES: usize = 256;
 const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 
 /// The only writer of the catalog.
-pub(crate) struct Follower {
+pub(crate) struct CatalogUpdater {
     keys: KeyRange,
     domain: Domain,
     registrations: Registrations,
@@ -29,9 +29,9 @@ pub(crate) struct Follower {
     reported: Option<Kind>,
 }
 
-impl Follower {
-    pub(crate) fn new(prefix: Vec<u8>, domain: Domain, catalog: SharedCatalog) -> Follower {
-        Follower {
+impl CatalogUpdater {
+    pub(crate) fn new(prefix: Vec<u8>, domain: Domain, catalog: SharedCatalog) -> CatalogUpdater {
+        CatalogUpdater {
             keys: KeyRange::prefix(prefix.clone()),
             domain,
             registrations: Registrations::new(prefix),

@@ -1,6 +1,5 @@
 //! Tests of whole members. Each test starts its own servers. They need the binary: run `cargo build -p keystead` first.
 //!
-//! - `backup`: snapshot files that are restored, and data that move from etcd and back.
 //! - `bootstrap`: members that find each other through DNS or another cluster.
 //! - `bounds`: memory and disk use stay bounded with badly behaved clients.
 //! - `chaos`: clusters under random faults; the histories of their clients are checked.
@@ -14,13 +13,13 @@
 //! - `mishaps`: single faults at critical moments.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
-//! - `replication`: continuous backups and standbys.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
+//! - `snapshots`: snapshot files that are restored, and data that move from etcd and back.
 //! - `space`: a full disk, automatic defragmentation, and slow readers.
 //! - `tls`: servers with certificates.
+//! - `tools`: continuous backups and standbys.
 //! - `upgrade`: members of older and newer releases.
 
-mod backup;
 mod bootstrap;
 mod bounds;
 mod chaos;
@@ -34,8 +33,9 @@ mod crash;
 mod mishaps;
 mod nameserver;
 mod power;
-mod replication;
 mod shell;
+mod snapshots;
 mod space;
 mod tls;
+mod tools;
 mod upgrade;

@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use super::{Secured, TIMEOUT, client};
 
-const PAGE: &str = include_str!("../../docs/tls.md");
+const PAGE: &str = include_str!("../../../docs/tls.md");
 const WARNING: &str = "the peer port admits what the client port admits";
 
 /// Returns the commands of the page's block with this number.
