@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_counters::{Counter, Distribution, Gauge, Histogram, SharedCounter, doubling};
+use keystead_metrics::{Counter, Distribution, Gauge, Histogram, SharedCounter, doubling};
 use keystead_proto::etcdserverpb::{ResponseOp, TxnResponse, response_op};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Applied, Refusal, Reply};

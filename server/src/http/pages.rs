@@ -35,7 +35,7 @@ pub(super) fn metrics(member: &LocalMember) -> Answer {
     let mut answer = Response::new(metrics::render(member).into());
     answer.headers_mut().insert(
         header::CONTENT_TYPE,
-        HeaderValue::from_static(metrics::CONTENT_TYPE),
+        HeaderValue::from_static(keystead_metrics::CONTENT_TYPE),
     );
     answer
 }

@@ -1,7 +1,7 @@
 //! The lessor's counters for metrics. Any thread may write them, because leases change much less
 //! often than keys.
 
-use keystead_counters::{Histogram, SharedCounter, doubling};
+use keystead_metrics::{Histogram, SharedCounter, doubling};
 
 /// Buckets from a second to three months.
 static TTLS_SECS: [u64; 24] = doubling(1);

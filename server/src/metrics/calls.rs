@@ -6,9 +6,8 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use keystead_counters::{Counter, Distribution, Histogram, SharedCounter, doubling};
+use keystead_metrics::{Counter, Distribution, Families, Histogram, SharedCounter, Unit, doubling};
 
-use super::families::{Families, Unit};
 use crate::rpc::{Rpc, Streaming};
 
 /// The labels of gRPC's status codes, by number, as in Go's library.

@@ -1,8 +1,6 @@
 //! The metrics `keystead_changes_*`: the streams with which backups and standbys read this member's log.
 
-use keystead_counters::SharedCounter;
-
-use super::families::Families;
+use keystead_metrics::{Families, SharedCounter};
 
 /// The counters of all streams.
 #[derive(Default)]

@@ -1,9 +1,9 @@
 //! The metrics `keystead_disk_*`. etcd's histograms get a sample only when a sync ends, so they show
 //! nothing of a disk that hangs.
 
+use keystead_metrics::Families;
 use keystead_raft::Disk;
 
-use super::families::Families;
 use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, families: &mut Families) {

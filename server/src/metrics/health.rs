@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use keystead_metrics::Families;
 use parking_lot::Mutex;
-
-use super::families::Families;
 
 /// Counts the results. Checks are rare, so one lock is enough.
 #[derive(Default)]

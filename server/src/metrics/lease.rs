@@ -1,6 +1,7 @@
 //! The metrics `etcd_debugging_lease_*`: granted, revoked and renewed leases.
 
-use super::families::{Families, Unit};
+use keystead_metrics::{Families, Unit};
+
 use crate::lease::LeaseMetrics;
 
 pub(super) fn collect(leases: &LeaseMetrics, families: &mut Families) {

@@ -1,6 +1,7 @@
 //! The metrics `keystead_memory_*`: the parts of the memory budget.
 
-use super::families::Families;
+use keystead_metrics::Families;
+
 use crate::budget::{Budget, Pool};
 
 pub(super) fn collect(budget: &Budget, families: &mut Families) {

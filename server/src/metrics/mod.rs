@@ -8,7 +8,6 @@ mod call_meter;
 mod calls;
 mod changes;
 mod disks;
-mod families;
 mod health;
 mod lease;
 mod memory;
@@ -24,7 +23,7 @@ mod store;
 
 use std::sync::Arc;
 
-use keystead_counters::{Histogram, doubling};
+use keystead_metrics::{Histogram, doubling};
 
 use crate::lease::Lessor;
 use crate::rpc::Rpc;
@@ -35,7 +34,7 @@ pub use call_meter::ClientMeter;
 pub(crate) use call_meter::{CallMeter, ReceivedMeter};
 #[cfg(test)]
 pub(crate) use calls::ShardCalls;
-pub use render::{CONTENT_TYPE, render};
+pub use render::render;
 pub(crate) use shard::ShardMetrics;
 
 /// Buckets from 10 ms to 164 s.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use keystead_metrics::{Families, Unit};
 use keystead_raft::metrics::PeerMetrics;
 
-use super::families::{Families, Unit};
 use crate::member::local_member::LocalMember;
 
 type Peer = (String, Arc<PeerMetrics>);

@@ -1,9 +1,8 @@
 //! Metrics about the process: `process_*` as in Go's library, and etcd's `os_fd_*`.
 
+use keystead_metrics::Families;
 use keystead_platform::{ProcessUsage, process_usage};
 use rustix::process::{Resource, getrlimit};
-
-use super::families::Families;
 
 /// Collects the metrics. If the system does not tell what the process uses, they are missing.
 pub(super) fn collect(families: &mut Families) {

@@ -1,9 +1,9 @@
 //! The metrics `keystead_queue_*`: the length and the limit of each queue. A queue near its limit
 //! shows which part of the member is too slow.
 
+use keystead_metrics::Families;
 use keystead_raft::{QueueDepth, Unit};
 
-use super::families::Families;
 use crate::member::local_member::LocalMember;
 use crate::watch;
 

@@ -1,13 +1,11 @@
 //! Collects all metrics for a scrape.
 
-use super::families::Families;
+use keystead_metrics::Families;
+
 use super::{
     calls, changes, disks, health, lease, memory, network, process, queues, server, standby, store,
 };
 use crate::member::local_member::LocalMember;
-
-/// The content type of the text from [`render`].
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
 /// Returns the text of `/metrics`. It takes about a millisecond and only briefly holds locks that
 /// writes need.

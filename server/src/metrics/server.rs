@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use keystead_metrics::{Families, Unit};
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::RecordKind;
 
 use super::calls::{self, ShardCalls};
-use super::families::{Families, Unit};
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 

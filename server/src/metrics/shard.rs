@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use keystead_counters::{Counter, Gauge};
+use keystead_metrics::{Counter, Gauge};
 use keystead_state::Refusal;
 
 use super::calls::ShardCalls;

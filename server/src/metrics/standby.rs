@@ -1,9 +1,9 @@
 //! The metrics of the cluster's role, and of how far a standby is behind its source.
 
+use keystead_metrics::Families;
 use keystead_mvcc::Read;
 use keystead_proto::internal::Role;
 
-use super::families::Families;
 use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, families: &mut Families) {

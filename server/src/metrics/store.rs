@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use keystead_metrics::{Families, Unit};
 use keystead_mvcc::Read as _;
 
 use super::calls::{self, ShardCalls};
-use super::families::{Families, Unit};
 use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {

@@ -1,6 +1,6 @@
 //! The counters of one shard's watch hub. Its thread writes them, and a scrape reads them.
 
-use keystead_counters::{Counter, Gauge};
+use keystead_metrics::{Counter, Gauge};
 
 /// The counters of a hub.
 #[derive(Debug, Default)]

@@ -13,7 +13,6 @@ mod dns;
 mod domain;
 mod error;
 mod http;
-mod listener;
 mod metrics;
 mod nameserver;
 mod registry;

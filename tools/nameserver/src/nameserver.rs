@@ -108,7 +108,7 @@ impl Nameserver {
         let prefix = String::from_utf8_lossy(&self.prefix);
         tracing::info!(%address, %domain, ?prefix, "serving DNS");
         let catalog = Arc::new(RwLock::new(Catalog::new()));
-        let metrics = Arc::new(Metrics::new());
+        let metrics = Arc::new(Metrics::default());
         let responder = Arc::new(Responder {
             zone: Zone::new(self.domain.clone(), self.ttl_secs, address.ip()),
             catalog: catalog.clone(),

@@ -23,22 +23,18 @@ mod watch;
 use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
-use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, Kind};
+use keystead_listener::accept;
+use keystead_metrics::SharedCounter;
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
-use tokio::time::sleep;
 
 use admission::Secret;
 use members::Members;
 use routes::Routes;
 
-/// The most connections at a time; further ones wait. A browser opens six, and one more for each tab.
+/// The most connections at a time. A browser opens six, and one more for each tab.
 const MAX_CONNECTIONS: usize = 256;
-/// The pause after a failure to accept a connection, such as a lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// What to serve, and where.
 pub struct Options {
@@ -65,7 +61,7 @@ pub enum StartError {
 pub struct Ui {
     listener: TcpListener,
     link: String,
-    routes: Arc<Routes>,
+    routes: Routes,
 }
 
 impl Ui {
@@ -90,14 +86,14 @@ impl Ui {
         let address = listener.local_addr().map_err(cannot_listen)?;
         let secret = Secret::generate();
         let link = format!("http://{address}/{}/ui/", secret.as_str());
-        let routes = Arc::new(Routes {
+        let routes = Routes {
             secret,
             allows_changes: options.allows_changes,
             lent: lent::describe(&connect),
             deadline: connect.call.deadline,
             members: Members::new(client.clone(), connect)?,
             client,
-        });
+        };
         Ok(Ui {
             listener,
             link,
@@ -112,18 +108,13 @@ impl Ui {
 
     /// Serves browsers. Dropping the future closes all their connections.
     pub async fn serve(self) -> Infallible {
-        let mut connections = JoinSet::new();
-        loop {
-            tokio::select! {
-                accepted = self.listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                    Ok((socket, _)) => drop(connections.spawn(connection::serve(socket, self.routes.clone()))),
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot accept a connection");
-                        sleep(ACCEPT_PAUSE).await;
-                    }
-                },
-                Some(_) = connections.join_next() => {}
-            }
-        }
+        let serve = |socket, _| connection::serve(socket, &self.routes);
+        accept(
+            self.listener,
+            MAX_CONNECTIONS,
+            &SharedCounter::default(),
+            serve,
+        )
+        .await
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use keystead_counters::Counter;
+use keystead_metrics::Counter;
 use keystead_proto::peer::{Answer, answer};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;

@@ -1,6 +1,6 @@
 //! What the flusher measures. A scrape reads it.
 
-use keystead_counters::{Counter, Gauge, Histogram, doubling};
+use keystead_metrics::{Counter, Gauge, Histogram, doubling};
 
 use crate::activity::Activity;
 

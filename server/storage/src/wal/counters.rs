@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use keystead_counters::{Distribution, Histogram, doubling};
+use keystead_metrics::{Distribution, Histogram, doubling};
 
 /// From 1 ms to 8 s.
 static BOUNDS: [u64; 14] = doubling(1_000_000);

@@ -3,8 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use prometheus::core::Collector;
-use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
+use keystead_metrics::{Counter, Families};
 use tokio::time::Instant;
 
 use super::queue::State;
@@ -12,76 +11,30 @@ use crate::error::Error;
 use crate::layout::Head;
 use crate::time::Time;
 
-const VALID: &str = "the metric's names are valid and distinct";
-
+#[derive(Default)]
 pub(super) struct Metrics {
-    pub written_bytes: IntCounter,
-    pub chains: IntCounter,
-    pub queued_bytes: IntGauge,
-    errors: IntCounterVec,
-    revision: IntGauge,
-    snapshot: Gauge,
-    lag: Gauge,
+    pub written_bytes: Counter,
+    pub chains: Counter,
+    pub queued_bytes: Cell<usize>,
+    cluster_errors: Counter,
+    storage_errors: Counter,
+    revision: Cell<i64>,
+    /// When the newest snapshot was taken, since 1970.
+    snapshot: Cell<Duration>,
     /// The lag at one moment. `None` while no state is known that can be restored.
     known_lag: Cell<Option<(Duration, Instant)>>,
-    registry: Registry,
 }
 
 impl Metrics {
-    pub(super) fn new() -> Metrics {
-        let opts = |name: &str, help: &str| Opts::new(name, help).namespace("keystead_backup");
-        let counter = |name, help| IntCounter::with_opts(opts(name, help)).expect(VALID);
-        let count = |name, help| IntGauge::with_opts(opts(name, help)).expect(VALID);
-        let seconds = |name, help| Gauge::with_opts(opts(name, help)).expect(VALID);
-        let errors = opts("errors_total", "Failures, by what has failed.");
-        let metrics = Metrics {
-            written_bytes: counter("written_bytes_total", "Bytes that were stored."),
-            chains: counter(
-                "chains_total",
-                "Chains that were begun. There may be a gap before each.",
-            ),
-            errors: IntCounterVec::new(errors, &["side"]).expect(VALID),
-            revision: count("revision", "The newest revision that can be restored."),
-            queued_bytes: count("queued_bytes", "Changes that were read and are not stored."),
-            snapshot: seconds(
-                "snapshot_timestamp_seconds",
-                "When the newest stored snapshot was taken.",
-            ),
-            lag: seconds(
-                "lag_seconds",
-                "The time since a restore last gave all changes of the primary.",
-            ),
-            known_lag: Cell::default(),
-            registry: Registry::new(),
-        };
-        for side in ["cluster", "storage"] {
-            metrics.errors.with_label_values(&[side]).reset();
-        }
-        let all: [Box<dyn Collector>; 7] = [
-            Box::new(metrics.written_bytes.clone()),
-            Box::new(metrics.chains.clone()),
-            Box::new(metrics.errors.clone()),
-            Box::new(metrics.revision.clone()),
-            Box::new(metrics.queued_bytes.clone()),
-            Box::new(metrics.snapshot.clone()),
-            Box::new(metrics.lag.clone()),
-        ];
-        for metric in all {
-            metrics.registry.register(metric).expect(VALID);
-        }
-        metrics
-    }
-
     pub(super) fn observe(&self, queue: &State) {
-        self.queued_bytes.set(queue.bytes as i64);
+        self.queued_bytes.set(queue.bytes);
         let Some(coverage) = queue.coverage else {
             return;
         };
         let Some((taken, _)) = coverage.snapshot else {
             return self.set_unrestorable();
         };
-        self.snapshot
-            .set(taken.since(Time::default()).as_secs_f64());
+        self.snapshot.set(taken.since(Time::default()));
         self.revision.set(queue.stored.head.mark.revision);
         if let Some(confirmed) = queue.stored.confirmed {
             self.known_lag.set(Some((Duration::ZERO, confirmed)));
@@ -105,19 +58,57 @@ impl Metrics {
     }
 
     pub(super) fn failed(&self, error: &Error) {
-        let side = match error {
-            Error::Cluster(_) | Error::Feed(_) | Error::NoPrimary(_) => "cluster",
-            _ => "storage",
+        let errors = match error {
+            Error::Cluster(_) | Error::Feed(_) | Error::NoPrimary(_) => &self.cluster_errors,
+            _ => &self.storage_errors,
         };
-        self.errors.with_label_values(&[side]).inc();
+        errors.add(1);
     }
 
     /// All metrics in Prometheus's text format.
     pub(super) fn text(&self) -> String {
         let lag = self.known_lag.get().map(|(lag, at)| lag + at.elapsed());
-        self.lag
-            .set(lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64()));
-        let text = TextEncoder::new().encode_to_string(&self.registry.gather());
-        text.expect("gathered metrics have names and values")
+        let mut families = Families::default();
+        let errors = [
+            ("cluster", &self.cluster_errors),
+            ("storage", &self.storage_errors),
+        ];
+        let errors = errors.map(|(side, count)| ([("side", side.to_owned())], count.get()));
+        families.counters(
+            "keystead_backup_errors_total",
+            "Failures, by what has failed.",
+            errors,
+        );
+        families.counter(
+            "keystead_backup_written_bytes_total",
+            "Bytes that were stored.",
+            self.written_bytes.get(),
+        );
+        families.counter(
+            "keystead_backup_chains_total",
+            "Chains that were begun. There may be a gap before each.",
+            self.chains.get(),
+        );
+        families.gauge(
+            "keystead_backup_revision",
+            "The newest revision that can be restored.",
+            self.revision.get() as f64,
+        );
+        families.gauge(
+            "keystead_backup_queued_bytes",
+            "Changes that were read and are not stored.",
+            self.queued_bytes.get() as f64,
+        );
+        families.gauge(
+            "keystead_backup_snapshot_timestamp_seconds",
+            "When the newest stored snapshot was taken.",
+            self.snapshot.get().as_secs_f64(),
+        );
+        families.gauge(
+            "keystead_backup_lag_seconds",
+            "The time since a restore last gave all changes of the primary.",
+            lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64()),
+        );
+        families.text()
     }
 }

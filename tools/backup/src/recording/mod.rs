@@ -110,7 +110,7 @@ pub async fn run(
         client,
         storage,
         options,
-        metrics: Metrics::new(),
+        metrics: Metrics::default(),
         is_stopping: watch::Sender::new(false),
     };
     let serving = async {
@@ -220,7 +220,7 @@ impl Backup {
     {
         loop {
             match write().await {
-                Ok(bytes) => return self.metrics.written_bytes.inc_by(bytes),
+                Ok(bytes) => return self.metrics.written_bytes.add(bytes),
                 Err(error) => self.failed(work, &error).await,
             }
         }

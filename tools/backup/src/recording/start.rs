@@ -237,7 +237,7 @@ async fn begin(
     }
     let chain = ChainId(fastrand::u32(..));
     tracing::info!(%chain, revision = file.snapshot.revision, "began a chain");
-    backup.metrics.chains.inc();
+    backup.metrics.chains.add(1);
     Ok(Some(Place {
         folder: Folder { cluster, chain },
         label,

@@ -97,10 +97,10 @@ impl Responder {
             ResponseCode::Refused => "REFUSED",
             _ => "other",
         };
-        let responses = &self.metrics.responses;
-        responses.with_label_values(&[protocol, kind, code]).inc();
+        let mut responses = self.metrics.responses.lock();
+        *responses.entry([code, protocol, kind]).or_default() += 1;
         if sent.truncation {
-            self.metrics.truncated.inc();
+            self.metrics.truncated.add(1);
         }
     }
 }

@@ -9,12 +9,12 @@ use std::time::Duration;
 use hickory_server::net::xfer::Protocol;
 use hickory_server::proto::op::MessageType;
 use hickory_server::server::Request;
+use keystead_listener::accept;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 use super::responder::Responder;
-use crate::listener::accept;
 
 /// With the connections for HTTP, this stays below the usual limit of 1,024 open files.
 const MAX_CONNECTIONS: usize = 512;

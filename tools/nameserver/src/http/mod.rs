@@ -3,30 +3,23 @@
 mod targets;
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use keystead_listener::{accept, serve_http};
 use serde_json::{Value, json};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
-use crate::listener::accept;
 use crate::metrics::Metrics;
 use crate::registry::{Catalog, Freshness, SharedCatalog};
 
 /// Prometheus keeps one connection for each of its jobs.
 const MAX_CONNECTIONS: usize = 256;
-/// The time to send a request's headers, which includes the idle time before them. Prometheus asks every minute.
-const HEADERS_TIMEOUT: Duration = Duration::from_secs(120);
-/// A connection reads no more headers once it has buffered this much.
-const BUFFER_BYTES: usize = 64 << 10;
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -38,28 +31,9 @@ pub(crate) async fn serve(
     catalog: SharedCatalog,
     metrics: Arc<Metrics>,
 ) -> Infallible {
-    accept(
-        listener,
-        MAX_CONNECTIONS,
-        &metrics.evictions,
-        |stream, _| converse(stream, catalog.clone(), metrics.clone()),
-    )
-    .await
-}
-
-async fn converse(stream: TcpStream, catalog: SharedCatalog, metrics: Arc<Metrics>) {
-    let service = service_fn(|request| {
-        let response = respond(&request, &catalog.read(), &metrics);
-        async { Ok::<_, Infallible>(response) }
-    });
-    let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADERS_TIMEOUT)
-        .max_buf_size(BUFFER_BYTES)
-        .serve_connection(TokioIo::new(stream), service);
-    if let Err(error) = connection.await {
-        tracing::debug!(%error, "closed an HTTP connection");
-    }
+    let answer = |request| ready(respond(&request, &catalog.read(), &metrics));
+    let serve = |stream, _| serve_http(stream, answer);
+    accept(listener, MAX_CONNECTIONS, &metrics.evictions, serve).await
 }
 
 fn respond<B>(request: &Request<B>, catalog: &Catalog, metrics: &Metrics) -> Response<Body> {
@@ -81,7 +55,7 @@ fn respond<B>(request: &Request<B>, catalog: &Catalog, metrics: &Metrics) -> Res
         },
         "/metrics" => {
             let text = whole(metrics.text(catalog));
-            response(StatusCode::OK, prometheus::TEXT_FORMAT, text)
+            response(StatusCode::OK, keystead_metrics::CONTENT_TYPE, text)
         }
         "/health" => health(catalog),
         "/problems" => problems(catalog),

@@ -1,22 +1,26 @@
 //! Collects metric families and writes them as text. The crate `prometheus` writes Prometheus'
 //! format 0.0.4, like etcd. OpenMetrics would not allow some of etcd's names.
 
-use keystead_counters::Distribution;
 use prometheus::TextEncoder;
 use prometheus::proto::{
     Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType,
 };
 
+use crate::Distribution;
+
+/// The content type of [`Families::text`].
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
+
 /// The families collected so far.
 #[derive(Default)]
-pub(super) struct Families(Vec<MetricFamily>);
+pub struct Families(Vec<MetricFamily>);
 
 /// The labels of a time series.
-pub(super) type Labels<const N: usize> = [(&'static str, String); N];
+pub type Labels<const N: usize> = [(&'static str, String); N];
 
 /// The unit of a histogram.
 #[derive(Clone, Copy)]
-pub(super) enum Unit {
+pub enum Unit {
     /// Reported in seconds, counted in nanoseconds.
     Seconds,
     /// Reported in milliseconds, counted in nanoseconds.
@@ -37,27 +41,27 @@ impl Unit {
 
 impl Families {
     /// Adds a counter without labels.
-    pub(super) fn counter(&mut self, name: &str, help: &str, value: u64) {
+    pub fn counter(&mut self, name: &str, help: &str, value: u64) {
         self.counters(name, help, [([], value)]);
     }
 
     /// Adds a counter in seconds.
-    pub(super) fn seconds(&mut self, name: &str, help: &str, value: f64) {
+    pub fn seconds(&mut self, name: &str, help: &str, value: f64) {
         self.add(name, help, MetricType::COUNTER, vec![counter([], value)]);
     }
 
     /// Adds a gauge without labels.
-    pub(super) fn gauge(&mut self, name: &str, help: &str, value: f64) {
+    pub fn gauge(&mut self, name: &str, help: &str, value: f64) {
         self.gauges(name, help, [([], value)]);
     }
 
     /// Adds a histogram without labels.
-    pub(super) fn histogram(&mut self, name: &str, help: &str, unit: Unit, read: &Distribution) {
+    pub fn histogram(&mut self, name: &str, help: &str, unit: Unit, read: &Distribution) {
         self.histograms(name, help, unit, [([], read.clone())]);
     }
 
     /// Adds counters with labels. As in Go's library, a family without any series is left out.
-    pub(super) fn counters<const N: usize>(
+    pub fn counters<const N: usize>(
         &mut self,
         name: &str,
         help: &str,
@@ -69,7 +73,7 @@ impl Families {
     }
 
     /// Adds gauges with labels.
-    pub(super) fn gauges<const N: usize>(
+    pub fn gauges<const N: usize>(
         &mut self,
         name: &str,
         help: &str,
@@ -86,7 +90,7 @@ impl Families {
     }
 
     /// Adds histograms with labels.
-    pub(super) fn histograms<const N: usize>(
+    pub fn histograms<const N: usize>(
         &mut self,
         name: &str,
         help: &str,
@@ -102,7 +106,7 @@ impl Families {
     }
 
     /// Returns the text of all families, sorted by name.
-    pub(super) fn text(mut self) -> String {
+    pub fn text(mut self) -> String {
         self.0.sort_by(|one, other| one.name().cmp(other.name()));
         let text = TextEncoder::new().encode_to_string(&self.0);
         text.expect("every family has a name and a series")
@@ -162,7 +166,7 @@ mod tests {
     #[test]
     fn families_are_written_in_the_format_of_prometheus() {
         let mut families = Families::default();
-        static BOUNDS: [u64; 2] = keystead_counters::doubling(1_000_000);
+        static BOUNDS: [u64; 2] = crate::doubling(1_000_000);
         let read = Distribution {
             bounds: &BOUNDS,
             counts: vec![3, 0, 1],

@@ -1,14 +1,17 @@
-//! Counters, gauges and histograms for metrics. A scrape reads them while their threads go on.
+//! The metrics of the member and the tools: counters, gauges and histograms. A scrape reads them while their threads go
+//! on, and writes them through [`Families`].
 //!
 //! A [`Counter`] is for what happens with every call. Adding to it is a plain load and a plain store, about a nanosecond,
 //! so it has one writer: of two threads that add at once, one loses its count. Every thread gets its own, and they are
 //! added up when they are read. For what is rarer there are [`SharedCounter`] and [`Histogram`].
 
+mod families;
 mod histogram;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+pub use families::{CONTENT_TYPE, Families, Labels, Unit};
 pub use histogram::{Distribution, Histogram, doubling};
 
 /// A count that only grows. One thread adds to it, any thread may read it.
