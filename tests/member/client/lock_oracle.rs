@@ -41,10 +41,9 @@ const STEP_LIMIT: Duration = Duration::from_secs(60);
 
 /// The Rust holder. [`rust_holder`] runs only this test, in a separate process, until its standard input is closed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "the test below runs it in a separate process"]
 async fn holder_process() {
-    let Ok(url) = env::var(SERVER) else {
-        return;
-    };
+    let url = env::var(SERVER).expect("the test below sets it");
     let client = Client::lazy(ConnectOptions::new([url])).expect("the variable has a URL");
     let lock = client.lock(LOCK).with_ttl(TTL);
     let stdin_closed =
@@ -157,7 +156,11 @@ impl Drop for Holder {
 fn rust_holder(url: &str) -> Command {
     let mut command = Command::new(env::current_exe().expect("the running test has a path"));
     command
-        .args(["--exact", "client::lock_oracle::holder_process"])
+        .args([
+            "--exact",
+            "--ignored",
+            "client::lock_oracle::holder_process",
+        ])
         .arg("--nocapture")
         .env(SERVER, url);
     command

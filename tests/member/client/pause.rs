@@ -14,10 +14,9 @@ const SERVER: &str = "KEYSTEAD_TEST_PAUSED_HOLDER";
 
 /// The holder of the lock. The test below runs only this test, in a separate process.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "the test below runs it in a separate process"]
 async fn holder_process() {
-    let Ok(url) = env::var(SERVER) else {
-        return;
-    };
+    let url = env::var(SERVER).expect("the test below sets it");
     let client = Client::lazy(ConnectOptions::new([url])).expect("the variable has a URL");
     let lock = client.lock("locks/x").with_ttl(Duration::from_secs(5));
     let guard = lock.lock().await.expect("free");
@@ -53,7 +52,12 @@ fn signal(process: &Child, name: &str) {
 async fn a_paused_holder_learns_of_its_lost_lock_before_it_writes() {
     on_each(async |server| {
         let mut holder = Command::new(env::current_exe().expect("the running test has a path"))
-            .args(["--exact", "client::pause::holder_process", "--nocapture"])
+            .args([
+                "--exact",
+                "--ignored",
+                "client::pause::holder_process",
+                "--nocapture",
+            ])
             .env(SERVER, format!("http://{}", server.address()))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

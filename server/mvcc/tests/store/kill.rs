@@ -11,7 +11,7 @@ use keystead_mvcc::{KeyValueRef, Opened, Options, Query, Read, Store};
 
 use crate::harness::tiny;
 
-/// The environment variable that gives the process its store. Without it the process's test does nothing.
+/// The environment variable that gives the process its store.
 const DIR: &str = "KEYSTEAD_TEST_FLUSHES_IN";
 const VICTIM: &str = "kill::process_that_flushes_until_it_is_killed";
 const KEYS: u64 = 7;
@@ -19,10 +19,9 @@ const KILLS: u32 = 24;
 
 /// Runs in the process. Entry n writes its number to `last` and to one of a few other keys, and is flushed alone.
 #[test]
+#[ignore = "the test below runs it in a separate process"]
 fn process_that_flushes_until_it_is_killed() {
-    let Some(dir) = env::var_os(DIR).map(PathBuf::from) else {
-        return;
-    };
+    let dir = PathBuf::from(env::var_os(DIR).expect("the test below sets it"));
     let Opened {
         mut writer,
         mut flusher,
@@ -78,7 +77,7 @@ fn open(dir: &Path) -> Opened {
 /// position that the process reported as flushed.
 fn kill_at(share: f64, dir: &Path) -> u64 {
     let mut victim = Command::new(env::current_exe().expect("this test's own file"))
-        .args(["--exact", "--nocapture", VICTIM])
+        .args(["--exact", "--ignored", "--nocapture", VICTIM])
         .env(DIR, dir)
         .stdout(Stdio::piped())
         .spawn()
