@@ -24,8 +24,11 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with: { go-version: stable, cache: false }
-      - run: sudo apt-get update && sudo apt-get install -y dnsutils
-      - run: tests/run
+      - run: cargo install --locked cargo-deny@0.19.0 mdbook@0.5.2
+      # As root, because tests make network namespaces, cgroups and mounts, and skip themselves without that right.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - run: sudo chown -R "$USER" . ~/.cargo
+      - run: tests/lint/dependencies advisories
       - run: packaging/crates package
 
   # tests/run needs Linux: network namespaces, FUSE, /proc and GNU's tools.
