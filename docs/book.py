@@ -71,7 +71,9 @@ def main() -> None:
         shutil.copy(file, copy)
     lines = list(menu({file for file in files if file.suffix == ".md"}))
     if has_references:
-        (book / "src/api.md").write_text("# API reference\n\nEach language has [its reference](reference/index.html).\n")
+        (book / "src/api.md").write_text(
+            "# API reference\n\nEach language has [its reference](reference/index.html).\n"
+        )
         lines.append("- [API reference](api.md)")
     (book / "src/SUMMARY.md").write_text("\n".join(lines) + "\n")
     (book / "book.toml").write_text(SETTINGS)
