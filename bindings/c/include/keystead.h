@@ -2290,18 +2290,6 @@ KS_MUST_USE
 ks_call *ks_user_add(ks_client *client, const char *name, const char *password);
 
 /**
- * Gives a role to a user. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_user_grant_role(ks_client *client, const char *name, const char *role);
-
-/**
- * Takes a role from a user. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_user_revoke_role(ks_client *client, const char *name, const char *role);
-
-/**
  * Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
  */
 KS_MUST_USE
@@ -2354,6 +2342,18 @@ ks_call *ks_user_list(ks_client *client);
  */
 KS_MUST_USE
 ks_call *ks_user_change_password(ks_client *client, const char *name, const char *password);
+
+/**
+ * Gives a role to a user. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_user_grant_role(ks_client *client, const char *name, const char *role);
+
+/**
+ * Takes a role from a user. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_user_revoke_role(ks_client *client, const char *name, const char *role);
 
 /**
  * Adds a role. Result: a `ks_header`.

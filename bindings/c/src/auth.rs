@@ -143,32 +143,6 @@ pub unsafe extern "C" fn ks_user_add(
     })
 }
 
-/// Gives a role to a user. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_user_grant_role(
-    client: *mut ks_client,
-    name: *const c_char,
-    role: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe {
-        Ok(handles::get(client)?.grant_role(text(name, "the name")?, text(role, "the role")?))
-    })
-}
-
-/// Takes a role from a user. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_user_revoke_role(
-    client: *mut ks_client,
-    name: *const c_char,
-    role: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe {
-        Ok(handles::get(client)?.revoke_role(text(name, "the name")?, text(role, "the role")?))
-    })
-}
-
 /// Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_role_grant(
@@ -264,6 +238,38 @@ pub unsafe extern "C" fn ks_user_change_password(
         Ok(handles::get(client)?.change_password(
             unsafe { crate::arguments::text(name, "the name") }?,
             unsafe { crate::arguments::text(password, "the password") }?,
+        ))
+    })
+}
+
+/// Gives a role to a user. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_user_grant_role(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+    role: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| {
+        Ok(handles::get(client)?.grant_role(
+            unsafe { crate::arguments::text(name, "the name") }?,
+            unsafe { crate::arguments::text(role, "the role") }?,
+        ))
+    })
+}
+
+/// Takes a role from a user. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_user_revoke_role(
+    client: *mut ks_client,
+    name: *const std::ffi::c_char,
+    role: *const std::ffi::c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| {
+        Ok(handles::get(client)?.revoke_role(
+            unsafe { crate::arguments::text(name, "the name") }?,
+            unsafe { crate::arguments::text(role, "the role") }?,
         ))
     })
 }

@@ -16,16 +16,6 @@ impl Client {
         })
     }
 
-    /// Gives a role to a user.
-    pub fn grant_role(&self, user: String, role: String) -> Call<Header> {
-        self.call(|client| async move { client.grant_role(user, role).await })
-    }
-
-    /// Takes a role from a user.
-    pub fn revoke_role(&self, user: String, role: String) -> Call<Header> {
-        self.call(|client| async move { client.revoke_role(user, role).await })
-    }
-
     /// Grants a permission to a role.
     pub fn grant_permission(&self, role: String, permission: Permission) -> Call<Header> {
         self.call(|client| async move { client.grant_permission(role, permission).await })

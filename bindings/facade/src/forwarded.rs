@@ -109,6 +109,16 @@ impl Client {
         self.call(move |client| async move { client.change_password(name, password).await })
     }
 
+    /// Creates a call of [`keystead_client::Client::grant_role`].
+    pub fn grant_role(&self, name: String, role: String) -> Call<Header> {
+        self.call(move |client| async move { client.grant_role(name, role).await })
+    }
+
+    /// Creates a call of [`keystead_client::Client::revoke_role`].
+    pub fn revoke_role(&self, name: String, role: String) -> Call<Header> {
+        self.call(move |client| async move { client.revoke_role(name, role).await })
+    }
+
     /// Creates a call of [`keystead_client::Client::add_role`].
     pub fn add_role(&self, name: String) -> Call<Header> {
         self.call(move |client| async move { client.add_role(name).await })

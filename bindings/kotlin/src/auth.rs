@@ -12,8 +12,6 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Auth.addUser" => client
             .add_user(args.text()?, args.optional(Arguments::text)?)
             .into(),
-        "Auth.grantRole" => client.grant_role(args.text()?, args.text()?).into(),
-        "Auth.revokeRole" => client.revoke_role(args.text()?, args.text()?).into(),
         "Auth.grantPermission" => {
             let role = args.text()?;
             let access = Access::from_word(args.word()?)?;

@@ -42,6 +42,14 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             .object::<Client>()?
             .change_password(args.text()?, args.text()?)
             .into(),
+        "Auth.grantRole" => args
+            .object::<Client>()?
+            .grant_role(args.text()?, args.text()?)
+            .into(),
+        "Auth.revokeRole" => args
+            .object::<Client>()?
+            .revoke_role(args.text()?, args.text()?)
+            .into(),
         "Auth.addRole" => args.object::<Client>()?.add_role(args.text()?).into(),
         "Auth.deleteRole" => args.object::<Client>()?.delete_role(args.text()?).into(),
         "Auth.role" => args.object::<Client>()?.role(args.text()?).into(),

@@ -19,14 +19,6 @@ impl Client {
         self.0.add_user(name, password).into()
     }
 
-    fn grant_role(&self, user: String, role: String) -> Call {
-        self.0.grant_role(user, role).into()
-    }
-
-    fn revoke_role(&self, user: String, role: String) -> Call {
-        self.0.revoke_role(user, role).into()
-    }
-
     #[pyo3(signature = (role, access, key, end, prefix, from_key))]
     fn grant_permission(
         &self,

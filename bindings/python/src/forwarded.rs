@@ -87,6 +87,14 @@ impl Client {
         self.0.change_password(name, password).into()
     }
 
+    fn grant_role(&self, name: String, role: String) -> Call {
+        self.0.grant_role(name, role).into()
+    }
+
+    fn revoke_role(&self, name: String, role: String) -> Call {
+        self.0.revoke_role(name, role).into()
+    }
+
     fn add_role(&self, name: String) -> Call {
         self.0.add_role(name).into()
     }

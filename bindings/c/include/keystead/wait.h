@@ -33,16 +33,6 @@ static inline ks_header *ks_wait_user_add(ks_client *client, const char *name, c
 }
 
 KS_MUST_USE
-static inline ks_header *ks_wait_user_grant_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_user_grant_role(client, name, role), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_user_revoke_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_user_revoke_role(client, name, role), wait_ms, error));
-}
-
-KS_MUST_USE
 static inline ks_header *ks_wait_role_grant(ks_client *client, const char *name, int access, ks_keys keys, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_role_grant(client, name, access, keys), wait_ms, error));
 }
@@ -85,6 +75,16 @@ static inline ks_texts *ks_wait_user_list(ks_client *client, int64_t wait_ms, ks
 KS_MUST_USE
 static inline ks_header *ks_wait_user_change_password(ks_client *client, const char *name, const char *password, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_user_change_password(client, name, password), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_user_grant_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_user_grant_role(client, name, role), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_user_revoke_role(ks_client *client, const char *name, const char *role, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_user_revoke_role(client, name, role), wait_ms, error));
 }
 
 KS_MUST_USE
