@@ -54,7 +54,8 @@ def _stub(package: Package, module: str) -> str:
     nodes = package.modules[module].body
     inherited = {base for name in package.classes for base in package.ancestors(name) if not package.has_face(base)}
     classes = [node.name for node in nodes if isinstance(node, ast.ClassDef) and node.name not in inherited]
-    variables = [ast.unparse(node) for node in nodes if isinstance(node, ast.Assign) and "TypeVar" in ast.unparse(node)]
+    assignments = [ast.unparse(node) for node in nodes if isinstance(node, ast.Assign)]
+    variables = [assignment for assignment in assignments if re.search("TypeVar|ParamSpec", assignment)]
     code = "\n".join([*variables, *(_class(package, name) for name in classes)])
     imports = _imports(package, module, code)
     code = f"# bindings/generate writes this file from the annotations in {module}.py.\n\n{imports}{code}"

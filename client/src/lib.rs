@@ -282,6 +282,7 @@ pub use job::Job;
 pub use job::record::JobResult;
 pub use job::run::JobRun;
 pub use job::status::{JobState, JobStatus};
+pub use job::tick::Tick;
 pub use key_range::KeyRange;
 pub use keystead_proto::mvccpb::KeyValue;
 pub use kv::compact::Compact;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::platform;
 
 /// The end of the year 9999. Many libraries cannot show later dates.
-const MAX_UNIX_SECS: u64 = 253_402_300_799;
+pub(crate) const MAX_UNIX_SECS: u64 = 253_402_300_799;
 
 /// A process that holds a lock, waits for one, has registered an endpoint or runs a job.
 ///

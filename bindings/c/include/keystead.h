@@ -983,6 +983,30 @@ typedef struct ks_lock_options {
 } ks_lock_options;
 
 /**
+ * The tick of a scheduler that a run belongs to. With all fields 0, it is the tick that is due by this host's clock.
+ */
+typedef struct ks_tick {
+  /**
+   * `sizeof(ks_tick)`.
+   */
+  size_t size;
+  /**
+   * Ticks are the multiples of the job's period since 1970 in UTC, plus this. A host that is early by a tenth of the period, and five
+   * minutes at most, gets the coming tick.
+   */
+  int64_t offset_ms;
+  /**
+   * When the scheduler fired, in milliseconds since 1970, for work that has waited in a queue since then. By default now.
+   */
+  int64_t fired_ms;
+  /**
+   * The tick itself, in milliseconds since 1970, for a scheduler that tells when a run was due. It is cut to whole seconds. Not together
+   * with the other fields.
+   */
+  int64_t scheduled_ms;
+} ks_tick;
+
+/**
  * The options of a read. What is 0 has its default.
  */
 typedef struct ks_range_options {
@@ -2620,6 +2644,20 @@ ks_call *ks_job_start(ks_client *client,
                              ks_bytes name,
                              int64_t every_ms,
                              bool retry);
+
+/**
+ * Starts the run of a tick, unless that tick has run or is running. Result: a `ks_job_run`, or NULL without an error.
+ *
+ * Each tick runs once, however late the one before was. While the run of another tick goes on, the call waits for its end, and fails with
+ * `KS_ERROR_KIND_DEADLINE_EXCEEDED` after `every_ms` and 70 s. With `retry` it also waits for a run of the same tick, and takes over if that
+ * fails or dies. `tick` may be NULL.
+ */
+KS_MUST_USE
+ks_call *ks_job_start_tick(ks_client *client,
+                                  ks_bytes name,
+                                  int64_t every_ms,
+                                  bool retry,
+                                  const ks_tick *tick);
 
 /**
  * Records the result of a run: the exit code, 0 for success, and the last 4 KiB of `output`. The handle must still be freed. No result.

@@ -3,7 +3,7 @@
 use keystead_facade as facade;
 use keystead_facade::{JobState, arguments};
 
-use crate::arguments::{flag, ks_bytes, ms, time};
+use crate::arguments::{Options, flag, ks_bytes, ms, options, time};
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
@@ -107,7 +107,52 @@ pub unsafe extern "C" fn ks_job_start(
     prepare(|| unsafe {
         let name = arguments::name(name.read()?)?;
         let every = arguments::period(time(every_ms)?.unwrap_or_default())?;
-        Ok(handles::get(client)?.start_job(name, every, retry.is_set()))
+        Ok(handles::get(client)?.start_job(name, every, retry.is_set(), None))
+    })
+}
+
+/// The tick of a scheduler that a run belongs to. With all fields 0, it is the tick that is due by this host's clock.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct ks_tick {
+    /// `sizeof(ks_tick)`.
+    pub size: usize,
+    /// Ticks are the multiples of the job's period since 1970 in UTC, plus this. A host that is early by a tenth of the period, and five
+    /// minutes at most, gets the coming tick.
+    pub offset_ms: i64,
+    /// When the scheduler fired, in milliseconds since 1970, for work that has waited in a queue since then. By default now.
+    pub fired_ms: i64,
+    /// The tick itself, in milliseconds since 1970, for a scheduler that tells when a run was due. It is cut to whole seconds. Not together
+    /// with the other fields.
+    pub scheduled_ms: i64,
+}
+
+// SAFETY: it begins with its size, and has only numbers.
+unsafe impl Options for ks_tick {
+    const NAME: &'static str = "ks_tick";
+}
+
+/// Starts the run of a tick, unless that tick has run or is running. Result: a `ks_job_run`, or NULL without an error.
+///
+/// Each tick runs once, however late the one before was. While the run of another tick goes on, the call waits for its end, and fails with
+/// `KS_ERROR_KIND_DEADLINE_EXCEEDED` after `every_ms` and 70 s. With `retry` it also waits for a run of the same tick, and takes over if that
+/// fails or dies. `tick` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_job_start_tick(
+    client: *mut ks_client,
+    name: ks_bytes,
+    every_ms: i64,
+    retry: flag,
+    tick: *const ks_tick,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe {
+        let name = arguments::name(name.read()?)?;
+        let every = arguments::period(time(every_ms)?.unwrap_or_default())?;
+        let (tick, given) = (options(tick)?, |ms: i64| (ms != 0).then_some(ms));
+        let offset = time(tick.offset_ms)?.unwrap_or_default();
+        let tick = arguments::tick(given(tick.scheduled_ms), given(tick.fired_ms), offset)?;
+        Ok(handles::get(client)?.start_job(name, every, retry.is_set(), Some(tick)))
     })
 }
 

@@ -188,7 +188,7 @@ static ks_call *random_call(void) {
     case 60: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? urls : NULL, chance(5));
     case 61: return ks_user_add(any(), text(), text());
     case 62: return chance(2) ? ks_user_grant_role(any(), text(), "k") : ks_user_revoke_role(any(), text(), NULL);
-    case 63: return ks_job_start(any(), bytes(), integer(), chance(2));
+    case 63: return chance(2) ? ks_job_start(any(), bytes(), integer(), chance(2)) : ks_job_start_tick(any(), bytes(), integer(), chance(2), ANY(ks_tick));
     case 64: return ks_job_finish(any(), small(), bytes());
     case 65: return ks_role_grant(any(), text(), small(), keys());
     case 66: return ks_role_revoke(any(), text(), keys());

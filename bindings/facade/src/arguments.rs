@@ -2,11 +2,11 @@
 //! with a wrong argument.
 
 use std::num::NonZeroU32;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use keystead_client::bytes::Bytes;
 use keystead_client::{
-    Delete, Endpoint, Expected, KeyRange, OnGap, Order, Put, Resolve, Sort, SortBy, Watch,
+    Delete, Endpoint, Expected, KeyRange, OnGap, Order, Put, Resolve, Sort, SortBy, Tick, Watch,
     serde_json,
 };
 
@@ -38,6 +38,25 @@ pub fn ttl(ttl: Duration) -> Result<Duration> {
 pub fn period(period: Duration) -> Result<Duration> {
     ttl(period)
         .map_err(|_| Refused::Value("the period of a job must be at least one second".into()))
+}
+
+/// The tick of a job. Times are milliseconds since 1970. Without either time, it is the tick of the host's clock.
+pub fn tick(scheduled_ms: Option<i64>, fired_ms: Option<i64>, offset: Duration) -> Result<Tick> {
+    let time = |ms: i64| {
+        let since = u64::try_from(ms).ok().map(Duration::from_millis);
+        let time = since.and_then(|since| UNIX_EPOCH.checked_add(since));
+        time.ok_or_else(|| {
+            Refused::Value("the time of a tick must be between the years 1970 and 9999".into())
+        })
+    };
+    match (scheduled_ms, fired_ms) {
+        (None, None) => Ok(Tick::clock(offset)),
+        (None, Some(fired)) => Ok(Tick::fired(time(fired)?, offset)),
+        (Some(scheduled), None) if offset.is_zero() => Ok(Tick::scheduled(time(scheduled)?)),
+        (Some(_), _) => Err(Refused::Value(
+            "a tick with a scheduled time has neither an offset nor a time of firing".into(),
+        )),
+    }
 }
 
 /// The number of permits of a semaphore.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{Loss, SessionState};
+use keystead_client::{Loss, SessionState, Tick};
 use tokio::sync::watch;
 
 use crate::call::Call;
@@ -29,13 +29,24 @@ struct Run {
 }
 
 impl Client {
-    /// Starts a job if there was no run in this period and none is running. With `retry`, a failed run does not count.
-    pub fn start_job(&self, name: Bytes, every: Duration, retry: bool) -> Call<Option<JobRun>> {
+    /// Starts a job if there was no run in this period and none is running. With `retry`, a failed run does not count. With a
+    /// `tick`, starts the run of that: see [`client::Job::start_tick`].
+    pub fn start_job(
+        &self,
+        name: Bytes,
+        every: Duration,
+        retry: bool,
+        tick: Option<Tick>,
+    ) -> Call<Option<JobRun>> {
         let this = self.clone();
         self.call(move |client| async move {
             let job = client.job(name, every);
             let job = if retry { job.with_retry() } else { job };
-            Ok(job.start().await?.map(|run| JobRun {
+            let run = match tick {
+                Some(tick) => job.start_tick(tick).await?,
+                None => job.start().await?,
+            };
+            Ok(run.map(|run| JobRun {
                 _client: this,
                 inner: Arc::new(ProcessLocal::new(Run {
                     run,

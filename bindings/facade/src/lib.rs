@@ -86,7 +86,7 @@ pub use keystead_client::{
     Role, Roles, SavedSnapshot, Scan, Service, SessionState, Sort, SortBy, Status, TimeToLive, Tls,
     Txn, TxnResult, User, Users, Watch,
 };
-pub use keystead_client::{Granted, mutex, serde_json};
+pub use keystead_client::{Granted, Tick, mutex, serde_json};
 pub use lock::{Guard, Lock};
 pub use recipes::{Barrier, Queue, RwLock, Semaphore};
 pub use refused::Refused;

@@ -1,6 +1,6 @@
 //! Jobs that run once in a period.
 
-use keystead_facade::{Client, Error, JobRun, Result, arguments};
+use keystead_facade::{Client, Error, JobRun, Result, Tick, arguments};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
@@ -17,7 +17,8 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Job.start" => {
             let client: Client = args.object()?;
             let (name, every) = (args.name()?, arguments::period(args.duration()?)?);
-            client.start_job(name, every, args.flag()?).into()
+            let (retry, tick) = (args.flag()?, args.optional(tick)?);
+            client.start_job(name, every, retry, tick).into()
         }
         "Job.state" => Method::now(args.object::<JobRun>()?.state()),
         "Job.lost" => args.object::<JobRun>()?.lost(None).into(),
@@ -33,4 +34,10 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         }
         _ => return Ok(None),
     }))
+}
+
+fn tick(args: &mut Arguments<'_>) -> Result<Tick> {
+    let scheduled_ms = args.optional(Arguments::long)?;
+    let fired_ms = args.optional(Arguments::long)?;
+    Ok(arguments::tick(scheduled_ms, fired_ms, args.duration()?)?)
 }

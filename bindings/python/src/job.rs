@@ -25,9 +25,22 @@ impl From<facade::JobRun> for JobRun {
 
 #[pymethods]
 impl Client {
-    fn start_job(&self, name: Data, every: Length, retry: bool) -> PyResult<Call> {
+    fn start_job(
+        &self,
+        name: Data,
+        every: Length,
+        retry: bool,
+        tick: Option<(Option<i64>, Option<i64>, Length)>,
+    ) -> PyResult<Call> {
         let every = arguments::period(every.0).map_err(refused)?;
-        Ok(self.0.start_job(self::name(name)?, every, retry).into())
+        let tick = tick.map(|(scheduled_ms, fired_ms, offset)| {
+            arguments::tick(scheduled_ms, fired_ms, offset.0)
+        });
+        let tick = tick.transpose().map_err(refused)?;
+        Ok(self
+            .0
+            .start_job(self::name(name)?, every, retry, tick)
+            .into())
     }
 }
 

@@ -1,11 +1,14 @@
 """Who holds a lock, and jobs that run once in a period."""
 
+import asyncio
 import json
 import os
 import socket
 from datetime import UTC, datetime, timedelta
 
 import pytest
+
+from keystead import Tick
 
 
 def end_period(client, job):
@@ -71,3 +74,55 @@ def test_a_run_is_recorded_with_any_output(face, client, output, recorded):
 def test_a_period_below_a_second_is_refused(face, client):
     with pytest.raises(ValueError, match="the period of a job"), face.entered(client.job("report", every=0)):
         pass
+
+
+NOON = datetime(2026, 1, 5, 12, tzinfo=UTC)
+
+
+def test_each_tick_of_a_job_runs_once(face, client):
+    def runs(tick):
+        with face.entered(client.job("report", every="1h", tick=tick)) as run:
+            return run is not None
+
+    assert runs(Tick.fired(NOON + timedelta(minutes=50)))
+    assert not runs(Tick.scheduled(NOON.timestamp()))
+    assert runs(Tick.fired(NOON + timedelta(minutes=58))), "a host that is a little early gets the coming tick"
+    assert not runs(lambda: Tick.scheduled(NOON + timedelta(hours=1)))
+    assert runs(Tick.fired(NOON, offset="30m"))
+    assert not runs(Tick.scheduled(NOON - timedelta(minutes=30)))
+    assert runs(Tick.clock())
+    with pytest.raises(TypeError, match=r"keystead\.Tick\.clock"):
+        runs(True)
+    with pytest.raises(ValueError, match="1970"):
+        runs(Tick.scheduled(-1))
+
+
+def test_a_decorated_function_runs_once_for_each_tick(other):
+    ticks = map(Tick.scheduled, [1, 1, 2, 2, 3])
+
+    @other.job("report", every="1h", tick=ticks.__next__)
+    def divide(number):
+        return 6 // number
+
+    @other.aio.job("report", every="1h", tick=ticks.__next__)
+    async def double(number):
+        return 2 * number
+
+    assert [divide(2), divide(2), asyncio.run(double(4)), asyncio.run(double(4))] == [3, None, 8, None]
+    with pytest.raises(ZeroDivisionError):
+        divide(0)
+    assert other.jobs()[0].exit_code == 1
+
+
+def test_a_job_refuses_functions_that_it_would_not_guard(other):
+    def generator():
+        yield
+
+    for job, function, reason in [
+        (other.job("report", every="1h"), generator, "generator"),
+        (other.job("report", every="1h"), asyncio.sleep, r"client\.aio"),
+        (other.aio.job("report", every="1h"), print, r"client\.sync"),
+        (other.job("report", every="1h", tick=Tick.scheduled(NOON)), print, "only once"),
+    ]:
+        with pytest.raises(TypeError, match=reason):
+            job(function)

@@ -4,10 +4,10 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use keystead_client::{Client, JobRun};
+use keystead_client::{Client, JobRun, Tick};
 
 use crate::child::{
     CANNOT_START, StopSignals, StopTiming, check_installed, run_while_held, shell_code,
@@ -15,6 +15,7 @@ use crate::child::{
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::duration;
+use crate::moment;
 use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
 use crate::program_output::ProgramOutput;
@@ -27,9 +28,10 @@ const GRACE: Duration = Duration::from_secs(5);
 #[derive(Args)]
 #[command(after_help = "\
 Start it on every host, for example from cron. The first one runs the program, and the others do nothing. The server measures the period, so the hosts' clocks may differ.
+Under a scheduler add --tick: each of its ticks then runs once, however late the one before was.
 The command ends with the program's exit code, or with 0 if it had nothing to do.
 
-Example: keystead once --every 1h report -- make report")]
+Example: keystead once --every 1h --tick report -- make report")]
 pub struct Once {
     /// The name of the job. With --list, the beginning of the jobs' names
     job: Option<OsString>,
@@ -42,6 +44,15 @@ pub struct Once {
     /// The length of the period, such as 10m, 1h or 7d
     #[arg(long, value_name = "DURATION", value_parser = period)]
     every: Option<Duration>,
+    /// Count periods by this host's clock, from multiples of --every in UTC, and not from the start of the last run
+    #[arg(long)]
+    tick: bool,
+    /// With --tick, how long after these multiples the scheduler fires, such as 30m
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_with_days, requires = "tick")]
+    offset: Option<Duration>,
+    /// Run once for the tick at exactly this time, such as 2026-01-05T02:00:00Z, whatever the clock says
+    #[arg(long, value_name = "TIME", value_parser = scheduled, conflicts_with = "offset")]
+    scheduled: Option<SystemTime>,
     /// Run again in the same period if the last run failed or its host died
     #[arg(long)]
     retry: bool,
@@ -69,10 +80,16 @@ impl Once {
         let client = context.client_for(Some(program))?;
         let job = client.job(bytes(name), every);
         let job = if self.retry { job.with_retry() } else { job };
+        let start = async {
+            match self.named_tick() {
+                Some(tick) => job.start_tick(tick).await,
+                None => job.start().await,
+            }
+        };
         let run = tokio::select! {
-            started = job.start() => started?,
+            started = start => started?,
             () = signals.next() => {
-                let message = "interrupted while waiting for the end of the period";
+                let message = "interrupted while waiting for the end of the period or of another run";
                 return Err(CommandError::new(Exit::Error, message));
             }
         };
@@ -94,6 +111,20 @@ impl Once {
             code => Err(CommandError::new(Exit::Program(code), ending.message)),
         }
     }
+
+    fn named_tick(&self) -> Option<Tick> {
+        let of_clock = self
+            .tick
+            .then(|| Tick::clock(self.offset.unwrap_or_default()));
+        self.scheduled.map(Tick::scheduled).or(of_clock)
+    }
+}
+
+fn scheduled(text: &str) -> Result<SystemTime, &'static str> {
+    // A relative time would be another tick on each host.
+    let moment = moment::parse(text).ok().filter(|it| !it.is_relative);
+    let time = moment.map(|moment| moment.time.into());
+    time.ok_or("expected a time such as 2026-01-05T02:00:00Z")
 }
 
 fn period(text: &str) -> Result<Duration, &'static str> {

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::tick::{Tick, Ticks};
 use crate::client::Client;
 use crate::error::Result;
 use crate::lease::time_to_live::TimeToLive;
@@ -26,6 +27,9 @@ pub(super) struct Record {
     pub term: u64,
     /// The lease that the process keeps alive during the run.
     pub alive: i64,
+    /// Missing if the caller named no tick.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticks: Option<Ticks>,
     /// Missing until the run has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
@@ -62,6 +66,26 @@ impl Record {
     pub(super) async fn is_alive(&self, client: &Client) -> Result<bool> {
         let lease = client.time_to_live(self.alive).await?;
         Ok(lease.remaining.is_some())
+    }
+
+    /// Whether the run has failed or died. `None` while it goes on.
+    pub(super) async fn has_failed(&self, client: &Client) -> Result<Option<bool>> {
+        Ok(match &self.result {
+            Some(result) => Some(result.exit_code != 0),
+            None if self.is_alive(client).await? => None,
+            None => Some(true),
+        })
+    }
+
+    /// The ticks that have run, for the caller of `tick`. A run without a tick counts for the one of that caller's
+    /// schedule that was due when it started.
+    pub(super) fn ticks_for(&self, tick: i64, every: Duration) -> Result<Ticks> {
+        if let Some(ticks) = &self.ticks {
+            return Ok(ticks.clone());
+        }
+        let offset = Duration::from_secs(tick.unsigned_abs());
+        let due = Tick::fired(self.process.since, offset).unix_secs(every)?;
+        Ok(Ticks::first(due))
     }
 
     /// How much is left of a period of length `every` that began with this run. `lease` is the state of `period`.
@@ -132,6 +156,7 @@ mod tests {
             period: 1,
             term: 2,
             alive: 3,
+            ticks: None,
             result: None,
         }
     }

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use super::key;
 use super::record::{JobResult, Record};
+use super::tick::Ticks;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Outcome, Result};
@@ -45,6 +46,7 @@ impl JobRun {
         client: &Client,
         name: &[u8],
         every: Duration,
+        ticks: Option<Ticks>,
         revision: i64,
     ) -> Result<Option<JobRun>> {
         let session = client.session(JobRun::TTL).await?;
@@ -55,10 +57,11 @@ impl JobRun {
             period: period.lease,
             term: period.header.raft_term,
             alive: session.lease(),
+            ticks,
             result: None,
         };
         let key = key(name);
-        let claimed = if period.ttl > every {
+        let claimed = if period.ttl > every && record.ticks.is_none() {
             let message = format!("the shortest period on this server is {:?}", period.ttl);
             Err(Error::invalid(message))
         } else {

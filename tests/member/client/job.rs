@@ -1,16 +1,38 @@
 //! Jobs: of all hosts one runs a job in a period, whatever their clocks say, and all see the result.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::future::join_all;
-use keystead_client::{Client, Job, JobState, JobStatus, Kind, serde_json};
+use keystead_client::{Client, Job, JobRun, JobState, JobStatus, Kind, Tick, serde_json};
+use tokio::time::timeout;
 
 use super::{client as connect, eventually, on_each};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
+/// How long a test watches a caller that must wait.
+const MOMENT: Duration = Duration::from_millis(300);
+
 fn job(client: &Client) -> Job {
     client.job("report", HOUR)
+}
+
+/// The tick of an hour in 1970.
+fn tick(hour: u32) -> Tick {
+    Tick::scheduled(UNIX_EPOCH + hour * HOUR)
+}
+
+async fn start(job: Job, tick: Tick) -> Option<JobRun> {
+    job.start_tick(tick).await.expect("an answer")
+}
+
+/// Runs the job if the tick is free, and returns whether it was.
+async fn runs(client: &Client, tick: Tick) -> bool {
+    let Some(run) = start(job(client), tick).await else {
+        return false;
+    };
+    run.finish(0, "").await.expect("recorded");
+    true
 }
 
 async fn status(client: &Client) -> JobStatus {
@@ -170,6 +192,72 @@ async fn a_caller_waits_for_a_period_that_ends_soon() {
         // In another term, the clock counts too, so two seconds of the hour are left.
         change(&client, "term", 1).await;
         assert!(job(&client).start().await.expect("an answer").is_some());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn of_many_hosts_one_runs_each_tick_in_any_order() {
+    on_each(async |server| {
+        let hosts: [Client; 4] = std::array::from_fn(|_| connect(server));
+        // 9000 is the tick of a host whose clock is a year ahead.
+        for (hour, expected) in [(1, 1), (3, 1), (2, 1), (1, 0), (9000, 1), (4, 1), (3, 0)] {
+            let ran = join_all(hosts.iter().map(|host| runs(host, tick(hour)))).await;
+            let count = ran.into_iter().filter(|&ran| ran).count();
+            assert_eq!(count, expected, "hour {hour}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_tick_waits_until_the_run_before_has_ended_or_died() {
+    on_each(async |server| {
+        let (client, other) = (connect(server), connect(server));
+        let first = start(job(&client), tick(1)).await.expect("it is free");
+        assert!(start(job(&other), tick(1)).await.is_none());
+        let mut second = Box::pin(start(job(&other), tick(2)));
+        assert!(timeout(MOMENT, &mut second).await.is_err());
+        first.finish(0, "").await.expect("recorded");
+        let _second = second.await.expect("the first run has ended");
+        let (third, ()) = tokio::join!(runs(&client, tick(3)), end(&other, "alive"));
+        assert!(third);
+        // The tick that died is used up, except for a caller that retries.
+        assert!(!runs(&client, tick(2)).await);
+        assert!(start(job(&client).with_retry(), tick(1)).await.is_none());
+        assert!(start(job(&client).with_retry(), tick(2)).await.is_some());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_host_that_retries_takes_over_a_tick_only_if_that_fails() {
+    on_each(async |server| {
+        let (client, other) = (connect(server), connect(server));
+        for (hour, exit_code) in [(1, 0), (2, 1)] {
+            let run = start(job(&client), tick(hour)).await.expect("it is free");
+            let mut second = Box::pin(start(job(&other).with_retry(), tick(hour)));
+            assert!(timeout(MOMENT, &mut second).await.is_err());
+            run.finish(exit_code, "").await.expect("recorded");
+            assert_eq!(second.await.is_some(), exit_code != 0);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn callers_with_and_without_ticks_share_a_job() {
+    on_each(async |server| {
+        let client = connect(server);
+        let due = SystemTime::now() - HOUR / 2;
+        let run = job(&client).start().await.expect("an answer");
+        let run = run.expect("it is free");
+        run.finish(0, "").await.expect("recorded");
+        assert!(!runs(&client, Tick::scheduled(due)).await);
+        end(&client, "period").await;
+        assert!(runs(&client, Tick::scheduled(due + HOUR)).await);
+        assert!(!runs(&client, Tick::scheduled(due)).await);
+        assert!(job(&client).start().await.expect("an answer").is_none());
     })
     .await;
 }

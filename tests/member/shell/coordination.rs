@@ -103,6 +103,26 @@ async fn a_job_runs_once_and_keeps_its_result() {
 }
 
 #[tokio::test]
+async fn once_runs_each_tick_once() {
+    on_each(async |server| {
+        for (tick, output) in [
+            ("--scheduled 2026-01-05T02:00:00Z", "ran\n"),
+            ("--scheduled 2026-01-05T03:00:00+01:00", ""),
+            ("--scheduled 2026-01-05T02:01:00Z", "ran\n"),
+            // With this period, the tick of the clock is the offset, counted from 1970.
+            ("--tick --offset 1d", "ran\n"),
+            ("--scheduled 1970-01-02T00:00:00Z", ""),
+            ("--tick", "ran\n"),
+            ("--tick", ""),
+        ] {
+            let once = format!("once --every 90000d {tick} report -- echo ran");
+            assert_eq!(run(server, &once).await, line(0, output, ""), "{tick}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_program_that_cannot_start_or_leaves_a_daemon_behind_does_not_stop_a_job() {
     on_each(async |server| {
         let (code, output, errors) = run(server, "once --every 1h x -- /no/such/program").await;

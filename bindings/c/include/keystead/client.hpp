@@ -202,6 +202,17 @@ public:
         return Face::run(call, detail::optional_object<JobRun>);
     }
 
+    /// Starts the run of a tick, unless that tick has run or is running; then returns nothing.
+    ///
+    ///     if (const auto run = client.job("report", 1h, Tick::clock())) run->finish(0, "42 rows");
+    ///
+    /// Each tick runs once, however late the one before was. `ks_job_start_tick` says when the call waits.
+    [[nodiscard]] Returns<Face, std::optional<JobRun>> job(std::string_view name, std::chrono::milliseconds every,
+                                                           const Tick& tick, bool retry = false) const {
+        const auto call = ks_job_start_tick(handle_, detail::bytes(name), every.count(), retry, tick.raw());
+        return Face::run(call, detail::optional_object<JobRun>);
+    }
+
     /// Lists the jobs whose names begin with `prefix`, with their last runs.
     Returns<Face, std::vector<JobStatus>> jobs(std::string_view prefix = {}) const {
         return Face::run(ks_job_list(handle_, detail::bytes(prefix)), detail::record<detail::jobs>);

@@ -5,6 +5,38 @@
 
 namespace keystead {
 
+/// The tick of a scheduler that a run belongs to. Ticks are times in whole seconds.
+class Tick {
+public:
+    /// The tick that is due by this host's clock when the job starts. Ticks are the multiples of the job's period since
+    /// 1970 in UTC, plus `offset`. A host that is early by a tenth of the period, and five minutes at most, gets the
+    /// coming tick.
+    static Tick clock(std::chrono::milliseconds offset = {}) { return Tick(offset.count(), 0, 0); }
+
+    /// The tick that `clock` would have given at `time`, for work that has waited in a queue since then.
+    static Tick fired(std::chrono::system_clock::time_point time, std::chrono::milliseconds offset = {}) {
+        return Tick(offset.count(), unix_ms(time), 0);
+    }
+
+    /// The tick at exactly `time`, for a scheduler that tells when a run was due. It suits any schedule.
+    static Tick scheduled(std::chrono::system_clock::time_point time) { return Tick(0, 0, unix_ms(time)); }
+
+    /// The tick for functions of keystead.h.
+    const ks_tick* raw() const noexcept { return &raw_; }
+
+private:
+    Tick(std::int64_t offset_ms, std::int64_t fired_ms, std::int64_t scheduled_ms)
+        : raw_{sizeof(ks_tick), offset_ms, fired_ms, scheduled_ms} {}
+
+    static std::int64_t unix_ms(std::chrono::system_clock::time_point time) {
+        const auto ms = std::chrono::floor<std::chrono::milliseconds>(time.time_since_epoch()).count();
+        // In a `ks_tick`, 0 means that the time is not given.
+        return ms == 0 ? 1 : ms;
+    }
+
+    ks_tick raw_;
+};
+
 /// The state of a run.
 enum class JobState {
     Running = KS_JOB_STATE_RUNNING,

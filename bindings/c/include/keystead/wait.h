@@ -194,6 +194,11 @@ static inline ks_job_run *ks_wait_job_start(ks_client *client, ks_bytes name, in
   return KS_CAST(ks_job_run, ks_wait(ks_job_start(client, name, every_ms, retry), wait_ms, error));
 }
 
+KS_MUST_USE
+static inline ks_job_run *ks_wait_job_start_tick(ks_client *client, ks_bytes name, int64_t every_ms, bool retry, const ks_tick *tick, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_job_run, ks_wait(ks_job_start_tick(client, name, every_ms, retry, tick), wait_ms, error));
+}
+
 static inline bool ks_wait_job_finish(ks_job_run *run, int32_t exit_code, ks_bytes output, int64_t wait_ms, ks_error **error) {
   return ks_succeeds(ks_job_finish(run, exit_code, output), wait_ms, error);
 }

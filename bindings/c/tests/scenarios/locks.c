@@ -249,6 +249,18 @@ void a_job_runs_once_in_a_period(void) {
     fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_job_start(client, t("report"), 0, false));
 }
 
+void each_tick_of_a_job_runs_once(void) {
+    const int64_t hour = 3600 * 1000, noon = 1767614400000;
+    const ks_tick late = {.size = sizeof late, .offset_ms = hour / 2, .fired_ms = noon + hour};
+    ks_tick exact = {.size = sizeof exact, .scheduled_ms = noon + hour / 2};
+    ks_job_run *run = ok(ks_job_start_tick(client, t("report"), hour, false, &late));
+    check(run != NULL && ok(ks_job_start_tick(other, t("report"), hour, false, &exact)) == NULL);
+    ok(ks_job_finish(run, 0, t("")));
+    check(ok(ks_job_start_tick(other, t("report"), hour, false, NULL)) != NULL);
+    exact.offset_ms = 1000;
+    fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_job_start_tick(client, t("report"), hour, false, &exact));
+}
+
 void a_holder_is_told_when_its_key_is_deleted(void) {
     ks_guard *lock = ok(ks_lock(client, t("x"), NULL)), *leadership = ok(ks_campaign(client, t("e"), t("me"), NULL));
     ok(ks_delete(other, ks_prefix(t("")), NULL));

@@ -253,6 +253,17 @@ SCENARIO(a_job_runs_once_in_a_period) {
     until([&] { return last().state == JobState::Died; });
 }
 
+SCENARIO(each_tick_of_a_job_runs_once) {
+    const auto runs = [&](const Tick& tick) {
+        const std::optional<JobRun> run = client.job("report", 1h, tick);
+        if (run) run->finish(0);
+        return run.has_value();
+    };
+    const std::chrono::system_clock::time_point noon(1767614400s);
+    expect(runs(Tick::fired(noon + 1h, 30min)) && !runs(Tick::scheduled(noon + 30min)));
+    expect(runs(Tick::scheduled(noon)) && runs(Tick::clock()));
+}
+
 SCENARIO(a_holder_is_told_when_its_key_is_deleted) {
     const Lock lock = client.lock("x");
     other.remove(lock.key());

@@ -56,7 +56,7 @@ from ._errors import (
     Unimplemented,
 )
 from ._guard import AsyncGuard, Guard
-from ._job import JobRun
+from ._job import AsyncJob, Job, JobRun
 from ._lock import AsyncLock, Lock
 from ._modes import Opening
 from ._native import (
@@ -98,6 +98,7 @@ from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._server import Server, ServerStartError
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
+from ._tick import Tick
 from ._values import (
     Alarm,
     AuthStatus,
@@ -163,6 +164,7 @@ __all__ = [
     "AsyncCluster",
     "AsyncElection",
     "AsyncGuard",
+    "AsyncJob",
     "AsyncLeaderObserver",
     "AsyncLeadership",
     "AsyncLease",
@@ -218,6 +220,7 @@ __all__ = [
     "Header",
     "Internal",
     "InvalidArgument",
+    "Job",
     "JobRun",
     "JobStatus",
     "Key",
@@ -271,6 +274,7 @@ __all__ = [
     "State",
     "Status",
     "Stm",
+    "Tick",
     "TimeToLive",
     "TooLarge",
     "TooManyRequests",

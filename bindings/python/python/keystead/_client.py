@@ -17,7 +17,7 @@ from ._election import AsyncElection, Election
 from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
 from ._guard import Guard
-from ._job import AsyncJob, Job
+from ._job import AsyncJob, ClientJobs, Job
 from ._kv import KvVerbs
 from ._lock import AsyncLock, Lock
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
@@ -43,13 +43,13 @@ from ._recipes import (
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session, SessionVerbs
 from ._stm import AsyncStm, Stm
-from ._values import Data, HasLease, JobStatus, Length, LockQueue, Service, jobs, locks, services
+from ._values import Data, HasLease, Length, LockQueue, Service, locks, services
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
 
 
-class ClientVerbs(KvVerbs):
+class ClientVerbs(KvVerbs, ClientJobs):
     """A client of one Keystead or etcd cluster.
 
     Keys, values and names are `bytes`, or `str`, which is encoded as UTF-8; results are always `bytes`. Durations are
@@ -269,29 +269,6 @@ class ClientVerbs(KvVerbs):
         ...     await leadership.put("plan", "written by the leader")
         """
         return self._Election(self._native.election(name, _native_of(session), ttl), self._native.key_space)
-
-    # Jobs.
-
-    def job(self, name: Data, *, every: Length, retry: bool = False) -> Job:
-        """A job that runs once in each period of length `every`, on whichever host enters it first as a context manager.
-
-        The block gets a `JobRun`, or None if there is nothing to do. The job fails if the block raises an exception.
-        With `retry=True`, a run that failed, or whose process died, may be repeated in the same period. The server
-        measures the period, so the hosts' clocks may differ.
-
-        >>> with client.job("report", every="1h") as run:
-        ...     if run:
-        ...         run.output = "42 rows"
-
-        >>> async with client.job("report", every="1h") as run:
-        ...     if run:
-        ...         run.output = "42 rows"
-        """
-        return self._Job(lambda: self._native.start_job(name, every, retry))
-
-    def jobs(self, prefix: Data = "") -> Returns[list[JobStatus]]:
-        """The jobs whose names begin with `prefix`, with the results of their last runs: a list of `JobStatus`."""
-        return self._run(self._native.jobs(prefix), jobs)
 
     # Services and caches.
 

@@ -1,20 +1,56 @@
-"""Jobs that run once in a period."""
+"""Jobs that run once in a period, or once for each tick of a scheduler."""
 
 from __future__ import annotations
 
 import asyncio
+import functools
+import inspect
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
 from ._blocks import Blocks, Site
 from ._errors import KeysteadError, LockLost
 from ._held import CancelledOnLoss, warn_of_abandoned_thread
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._rescue import rescued
+from ._tick import Tick, native_tick
+from ._values import Data, JobStatus, Length, jobs
 
 _T = TypeVar("_T")
+_P = ParamSpec("_P")
+
+
+class ClientJobs:
+    """The methods of a client for jobs."""
+
+    def job(
+        self, name: Data, *, every: Length, tick: Tick | Callable[[], Tick] | None = None, retry: bool = False
+    ) -> Job:
+        """A job that runs once in each period of length `every`, on whichever host starts it first. It is a context
+        manager and a decorator.
+
+        The block gets a `JobRun`, or None if there is nothing to do. The job fails if the block raises an exception.
+        With `retry=True`, a run that failed, or whose process died, may be repeated in the same period.
+
+        Without `tick`, a period begins with a run and the server measures it. Under a scheduler, pass a `Tick`, or a
+        function that returns one at each start. Each tick then runs once, however late the one before was. A tick waits
+        while the run of another one goes on, and raises `DeadlineExceeded` after `every` and 70 s.
+
+        >>> with client.job("report", every="1h", tick=keystead.Tick.clock()) as run:
+        ...     if run:
+        ...         run.output = "42 rows"
+
+        >>> async with client.job("report", every="1h", tick=keystead.Tick.clock()) as run:
+        ...     if run:
+        ...         run.output = "42 rows"
+        """
+        return self._Job(lambda: self._native.start_job(name, every, retry, native_tick(tick)), tick)
+
+    def jobs(self, prefix: Data = "") -> Returns[list[JobStatus]]:
+        """The jobs whose names begin with `prefix`, with the results of their last runs: a list of `JobStatus`."""
+        return self._run(self._native.jobs(prefix), jobs)
 
 
 class JobRun:
@@ -70,15 +106,31 @@ class JobRun:
 class JobVerbs:
     """A job: a context manager whose block gets a `JobRun`, or None if there is nothing to do. In asyncio the body
     is cancelled when the run is lost.
+
+    As a decorator it starts the job with each call of the function. If there is nothing to do, the call returns None
+    and the function does not run.
     """
 
-    def __init__(self, start: Callable[[], Any]) -> None:
+    def __init__(self, start: Callable[[], Any], tick: object = None) -> None:
         """`start` returns the native call that starts the job."""
         self._start = start
+        self._tick = tick
         self._blocks = Blocks()
 
     def __bool__(self) -> bool:
         raise TypeError("a job has no truth value: write `with client.job(...) as run:` and test `run`")
+
+    def _check_decorated(self, function):
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError("a job cannot decorate a generator, whose body runs after the call: use `with` inside it")
+        if isinstance(self._tick, Tick) and self._tick._is_fixed:
+            raise TypeError(
+                "with one fixed tick the function would run only once: pass a function that returns the tick"
+            )
+
+    def _another(self):
+        """The same job without open blocks, so that calls on several threads cannot end each other's."""
+        return type(self)(self._start)
 
     def _discard(self, site, run, error):
         """Ends a run that was interrupted before its block began."""
@@ -98,6 +150,18 @@ class JobVerbs:
 
 class Job(JobVerbs, Blocking):
     __doc__ = JobVerbs.__doc__
+
+    def __call__(self, function: Callable[_P, _T]) -> Callable[_P, _T | None]:
+        self._check_decorated(function)
+        if inspect.iscoroutinefunction(function):
+            raise TypeError("an async function needs the job of an AsyncClient: use client.aio.job(...)")
+
+        @functools.wraps(function)
+        def once(*args, **keywords):
+            with self._another() as run:
+                return run and function(*args, **keywords)
+
+        return once
 
     def __enter__(self) -> JobRun | None:
         site, run = Site(), JobRun()
@@ -127,6 +191,18 @@ class Job(JobVerbs, Blocking):
 
 class AsyncJob(JobVerbs, OnLoop):
     __doc__ = JobVerbs.__doc__
+
+    def __call__(self, function: Callable[_P, Coroutine[Any, Any, _T]]) -> Callable[_P, Coroutine[Any, Any, _T | None]]:
+        self._check_decorated(function)
+        if not inspect.iscoroutinefunction(function):
+            raise TypeError("a function that is not async needs the job of a Client: use client.sync.job(...)")
+
+        @functools.wraps(function)
+        async def once(*args, **keywords):
+            async with self._another() as run:
+                return run and await function(*args, **keywords)
+
+        return once
 
     @awaited
     async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T | None:

@@ -36,14 +36,29 @@ public class PeriodicJob internal constructor(
      */
     public suspend fun <T> run(body: suspend CoroutineScope.(JobRun) -> T): T? = start()?.record(body)
 
+    /** Like [run] for the run of [tick]. Returns null if that tick has run or is running. See [start] for the rules. */
+    public suspend fun <T> run(tick: Tick, body: suspend CoroutineScope.(JobRun) -> T): T? = start(tick)?.record(body)
+
     /**
      * Starts a run, which the caller must finish. Null if the job runs already or has run in this period.
      *
      * If the period ends soon, this waits for that, for five minutes at most.
      */
-    public suspend fun start(): JobRun? {
+    public suspend fun start(): JobRun? = claim(null)
+
+    /**
+     * Starts the run of [tick], which the caller must finish. Null if that tick has run or is running.
+     *
+     * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end.
+     *
+     * @throws DeadlineExceededException if that run still went on after a period and 70 s
+     */
+    public suspend fun start(tick: Tick): JobRun? = claim(tick)
+
+    private suspend fun claim(tick: Tick?): JobRun? {
         val leak = client.connection.leak("the run of the job \"$name\"", "The run counts as died now.")
-        return client.request("Job.start").text(name).duration(every).flag(retry).await { optional { JobRun(this, leak) } }
+        val request = client.request("Job.start").text(name).duration(every).flag(retry).optional(tick) { it.write(this) }
+        return request.await { optional { JobRun(this, leak) } }
     }
 
     override fun toString(): String = "PeriodicJob $name"

@@ -147,6 +147,17 @@ class LockTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun each_tick_of_a_job_runs_once() = scenario {
+        val job = client.job("report", 1.hours)
+        val noon = Instant.parse("2026-01-05T12:00:00Z")
+        assertEquals(1, job.run(Tick.fired(noon.plusSeconds(3000))) { 1 })
+        assertNull(job.start(Tick.scheduled(noon)))
+        assertEquals(2, job.run(Tick.fired(noon, java.time.Duration.ofMinutes(30))) { 2 })
+        assertNull(job.start(Tick.scheduled(noon.minusSeconds(1800))))
+        assertEquals(3, job.run(Tick.clock()) { 3 })
+    }
+
+    @Test
     fun a_job_that_failed_or_died_can_run_again() = scenario {
         val job = client.job("report", 1.hours, retry = true)
         val thrown = runCatching {

@@ -3,6 +3,7 @@ package io.keystead.async
 import io.keystead.ClientProcess
 import io.keystead.JobState
 import io.keystead.Loss
+import io.keystead.Tick
 import kotlinx.coroutines.future.await
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
@@ -21,9 +22,14 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
      * An exception is recorded as the exit code 1. The run lasts until the body's future has completed, also if the returned one is
      * cancelled or times out. If the run is lost, the body's future is cancelled.
      */
-    public fun <T> run(body: Function<JobRun, CompletionStage<T>>): CompletableFuture<T?> = future {
-        job.start()?.let { run -> outlastingCancellation(run.place) { run.record { body.apply(JobRun(run)).await() } } }
-    }
+    public fun <T> run(body: Function<JobRun, CompletionStage<T>>): CompletableFuture<T?> = future { job.start()?.let { record(it, body) } }
+
+    /** Like [run] for the run of [tick]. The result is null if that tick has run or is running. See [start] for the rules. */
+    public fun <T> run(tick: Tick, body: Function<JobRun, CompletionStage<T>>): CompletableFuture<T?> =
+        future { job.start(tick)?.let { record(it, body) } }
+
+    private suspend fun <T> record(run: io.keystead.JobRun, body: Function<JobRun, CompletionStage<T>>): T =
+        outlastingCancellation(run.place) { run.record { body.apply(JobRun(run)).await() } }
 
     /**
      * Starts a run, which the caller must finish. The result is null if the job runs already or has run in this period.
@@ -31,6 +37,14 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
      * If the period ends soon, this waits for that, for five minutes at most.
      */
     public fun start(): CompletableFuture<JobRun?> = acquiring("the run of the job \"$name\"") { job.start()?.let(::JobRun) }
+
+    /**
+     * Starts the run of [tick], which the caller must finish. The result is null if that tick has run or is running.
+     *
+     * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end. If that
+     * takes longer than a period and 70 s, it fails with a `DeadlineExceededException`.
+     */
+    public fun start(tick: Tick): CompletableFuture<JobRun?> = acquiring("the run of the job \"$name\"") { job.start(tick)?.let(::JobRun) }
 }
 
 /** A run of a job, which this process has to itself. Keep a reference to it: an unreachable run counts as died. */

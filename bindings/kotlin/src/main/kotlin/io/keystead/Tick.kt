@@ -1,0 +1,37 @@
+package io.keystead
+
+import io.keystead.internal.Request
+import java.time.Duration
+import java.time.Instant
+import kotlin.time.toKotlinDuration
+
+/** The tick of a scheduler that a run of a [PeriodicJob] belongs to. Ticks are times in whole seconds. */
+public class Tick private constructor(private val scheduled: Instant?, private val fired: Instant?, private val offset: Duration) {
+    internal fun write(request: Request) {
+        request.optional(scheduled) { long(it.toEpochMilli()) }.optional(fired) { long(it.toEpochMilli()) }
+        request.duration(offset.toKotlinDuration())
+    }
+
+    override fun toString(): String = if (scheduled != null) "Tick at $scheduled" else "Tick of ${fired ?: "the clock"}, offset $offset"
+
+    public companion object {
+        /**
+         * The tick that is due by this host's clock when the job starts.
+         *
+         * Ticks are the multiples of the job's period since 1970 in UTC, plus [offset]. A host that is early by a tenth of the period, and
+         * five minutes at most, gets the coming tick.
+         */
+        @JvmStatic
+        @JvmOverloads
+        public fun clock(offset: Duration = Duration.ZERO): Tick = Tick(null, null, offset)
+
+        /** The tick that [clock] would have given at [time], for work that has waited in a queue since then. */
+        @JvmStatic
+        @JvmOverloads
+        public fun fired(time: Instant, offset: Duration = Duration.ZERO): Tick = Tick(null, time, offset)
+
+        /** The tick at exactly [time], for a scheduler that tells when a run was due. It suits any schedule. */
+        @JvmStatic
+        public fun scheduled(time: Instant): Tick = Tick(time, null, Duration.ZERO)
+    }
+}

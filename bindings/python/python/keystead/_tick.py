@@ -1,0 +1,62 @@
+"""The ticks of a scheduler."""
+
+from __future__ import annotations
+
+import dataclasses
+from datetime import datetime
+
+from . import _native
+from ._values import Length
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Tick:
+    """The tick of a scheduler that a run of a job belongs to. Create one with `clock`, `fired` or `scheduled`.
+
+    Ticks are times in whole seconds. A time is a `datetime`, or seconds since 1970.
+    """
+
+    _scheduled_ms: int | None = None
+    _fired_ms: int | None = None
+    _offset_secs: float = 0
+
+    @classmethod
+    def clock(cls, offset: Length = 0) -> Tick:
+        """The tick that is due by this host's clock when the job starts.
+
+        Ticks are the multiples of the job's period since 1970 in UTC, plus `offset`. A host that is early by a tenth of
+        the period, and five minutes at most, gets the coming tick.
+        """
+        return cls(_offset_secs=_native.seconds(offset))
+
+    @classmethod
+    def fired(cls, time: datetime | float, offset: Length = 0) -> Tick:
+        """The tick that `clock` would have given at `time`, for work that has waited in a queue since then."""
+        return cls(_fired_ms=_unix_ms(time), _offset_secs=_native.seconds(offset))
+
+    @classmethod
+    def scheduled(cls, time: datetime | float) -> Tick:
+        """The tick at exactly `time`, for a scheduler that tells when a run was due. It suits any schedule."""
+        return cls(_scheduled_ms=_unix_ms(time))
+
+    @property
+    def _is_fixed(self) -> bool:
+        return self._scheduled_ms is not None or self._fired_ms is not None
+
+
+def _unix_ms(time: datetime | float) -> int:
+    if isinstance(time, datetime):
+        time = time.timestamp()
+    elif isinstance(time, bool) or not isinstance(time, int | float):
+        raise TypeError(f"expected a datetime or seconds since 1970, not {type(time).__name__}")
+    return int(time * 1000)
+
+
+def native_tick(tick: object) -> tuple[int | None, int | None, float] | None:
+    """The argument of the native `start_job`, for a tick, a function that returns one, or None."""
+    if tick is None:
+        return None
+    named = tick() if callable(tick) else tick
+    if not isinstance(named, Tick):
+        raise TypeError(f"expected a tick such as keystead.Tick.clock(), not {type(named).__name__}")
+    return named._scheduled_ms, named._fired_ms, named._offset_secs
