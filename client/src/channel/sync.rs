@@ -8,7 +8,7 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 use super::{Address, Channel, rpc};
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
 
@@ -42,10 +42,14 @@ impl MemberSync {
             ..channel.clone()
         };
         let running = tokio::spawn(async move {
+            let mut was_failing = false;
             while !channel.balancer.is_closed() {
-                if let Err(error) = sync(&channel, &options).await {
-                    tracing::debug!(%error, "could not update the endpoints from the member list");
+                let failure = sync(&channel, &options).await.err();
+                let failure = failure.filter(|error| error.kind != Kind::Closed);
+                if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
+                    tracing::warn!(%error, "could not update the endpoints from the member list; retrying");
                 }
+                was_failing = failure.is_some();
                 sleep(interval).await;
             }
         });

@@ -117,8 +117,18 @@ impl Tenure {
             return;
         }
         match change {
-            Some(KeyChange::Gone(loss)) => self.publish(loss, Some(Moment::now())),
+            Some(KeyChange::Gone(loss)) => {
+                tracing::warn!(
+                    ?key,
+                    "a holder has lost its key, which was deleted or replaced"
+                );
+                self.publish(loss, Some(Moment::now()));
+            }
             Some(KeyChange::TakenAway { lease }) => {
+                tracing::warn!(
+                    ?key,
+                    "a holder has lost its key, which an operator has released"
+                );
                 self.publish(Loss::Revoked, None);
                 let asked = Moment::now();
                 if let Ok(lease) = Box::pin(client.time_to_live(lease)).await {

@@ -204,7 +204,7 @@ impl LeaseValidity {
         } else {
             Loss::Revoked
         };
-        self.publish(SessionState::Lost(loss));
+        self.publish_observed(SessionState::Lost(loss));
     }
 
     /// A renewal was rejected because of a missing permission or an invalid token.
@@ -236,7 +236,17 @@ impl LeaseValidity {
 
     /// Determines and publishes the state.
     fn update(&self, renewal: &RenewalState, now: Moment) -> SessionState {
-        self.publish(renewal.evaluate(now))
+        self.publish_observed(renewal.evaluate(now))
+    }
+
+    /// Publishes a state that the program did not ask for. A loss ends the renewals, so it is logged.
+    fn publish_observed(&self, state: SessionState) -> SessionState {
+        let was_valid = self.states.borrow().loss().is_none();
+        if let Some(loss) = state.loss().filter(|_| was_valid) {
+            let lease = format_args!("{:x}", self.lease);
+            tracing::warn!(%lease, %loss, "a session was lost, and with it its locks and keys");
+        }
+        self.publish(state)
     }
 
     /// Publishes a state, unless a loss was published before. The caller holds the lock on `renewal`, so that states are
