@@ -18,5 +18,9 @@
 // keystead.h has the rules for signals, `pthread_cancel`, stack sizes and the exit of the process.
 #pragma once
 
+#if defined(__cpp_exceptions) || defined(_CPPUNWIND)
 #include <keystead/client.hpp>
 #include <keystead/server.hpp>
+#else
+#error "keystead.hpp reports errors by exceptions, which are disabled: use the C header keystead.h, which needs none"
+#endif

@@ -167,7 +167,7 @@ private:
 ///     call.wait(5s);                      blocks
 ///     call.future();                      a std::future
 ///     call.then(on_result, on_error);     callbacks
-///     co_await call;                      in a coroutine, with C++20
+///     co_await call;                      in a coroutine, with C++20; for Asio, see keystead/asio.hpp
 ///
 /// Callbacks and coroutines run one after the other on a thread of the library. What blocks there delays the others,
 /// so use `co_await` for every call after the first. `ks_start` says what happens after ten seconds.
