@@ -55,6 +55,26 @@ def test_the_sync_and_asyncio_fixtures_share_a_namespace(pytester: pytest.Pytest
     )
 
 
+def test_a_test_may_close_its_client(pytester: pytest.Pytester) -> None:
+    run(
+        pytester,
+        """
+        import pytest
+
+        @pytest.mark.asyncio
+        async def test_closes(keystead_async_client, keystead_client):
+            keystead_client.put("greeting", "hello")
+            keystead_client.close()
+            await keystead_async_client.close()
+
+        def test_cleaned(keystead_server):
+            with keystead_server.client() as client:
+                assert client.range(prefix="").kvs == []
+        """,
+        passed=2,
+    )
+
+
 def test_a_session_that_uses_no_fixture_starts_no_member(
     pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -39,6 +39,12 @@ def keystead_client(keystead_server: Server, keystead_namespace: str) -> Iterato
     """
     with keystead_server.client(namespace=keystead_namespace) as client:
         yield client
+    _clear(keystead_server, keystead_namespace)
+
+
+def _clear(server: Server, namespace: str) -> None:
+    """Deletes the keys of a test. The test may have closed its own client."""
+    with server.client(namespace=namespace) as client:
         client.delete(prefix="")
 
 
@@ -53,4 +59,4 @@ else:
         """An asyncio client with the same namespace as `keystead_client`. Needs pytest-asyncio."""
         async with keystead_server.async_client(namespace=keystead_namespace) as client:
             yield client
-            await client.delete(prefix="")
+        _clear(keystead_server, keystead_namespace)
