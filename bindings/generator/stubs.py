@@ -112,8 +112,8 @@ def _is_public(owner: str, function: Function) -> bool:
 def _method(function: Function, of_asyncio: bool) -> str:
     decorators = [ast.unparse(decorator) for decorator in function.decorator_list]
     result = ast.unparse(function.returns or ast.Constant(None))
-    # `rescued` supplies the argument `taken`, and is otherwise invisible.
-    decorators = [decorator for decorator in decorators if not decorator.startswith("rescued(")]
+    # `rescued` supplies the argument `taken`, and is otherwise invisible, as is `pickled_as_call`.
+    decorators = [decorator for decorator in decorators if not decorator.startswith(("rescued(", "pickled_as_call"))]
     arguments = ast.unparse(function.args).replace(", taken: list[Any]", "")
     if "awaited" in decorators:
         decorators.remove("awaited")

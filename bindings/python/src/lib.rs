@@ -87,10 +87,22 @@ mod _native {
         keystead_facade::runtime::set_threads(threads.0)
     }
 
+    /// The number of forks between the process that imported this module and the current one, also of those that Python did not see.
+    #[pyfunction]
+    fn forks() -> u64 {
+        keystead_facade::fork::generation()
+    }
+
     /// Starts to collect the client's log records for `next_record`.
     #[pyfunction]
     fn keep_records() {
         keystead_facade::logs::collect();
+    }
+
+    /// Queues a warning among the client's log records. Unlike `logging`, it runs no code of the program.
+    #[pyfunction]
+    fn warn(message: &str) {
+        keystead_facade::logs::warn(message);
     }
 
     /// Blocks until there is a log record and returns it: level of `logging`, time in seconds, module, message, and the number of records

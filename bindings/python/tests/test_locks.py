@@ -437,3 +437,28 @@ def test_a_key_with_a_ttl_has_a_lease_of_its_own(face, client, other):
     face.do(client.put("short", "v", ttl=3))
     until(lambda: other.get("short") is None, "expiry")
     assert other.get("k").value == b"v"
+
+
+def test_a_lock_tells_who_has_acquired_it(other):
+    lock = other.lock("x")
+    with other.lock("xy"):
+        assert not lock.locked() and not lock.owned()
+    assert lock.acquire()
+    assert other.lock("x").locked() and lock.owned() and not other.lock("x").owned()
+    lock.guard.put("k", "v")
+
+    async def elsewhere():
+        assert not lock.owned()
+        shared = other.aio.lock("y")
+        assert await shared.acquire() and await shared.locked() and shared.owned()
+        await shared.guard.put("k", "w")
+        await shared.release()
+
+    asyncio.run(elsewhere())
+    other.delete(lock.guard.key)
+    lock.guard.lost(60)
+    assert not lock.owned()
+    with pytest.raises(keystead.LockLost):
+        lock.release()
+    with pytest.raises(RuntimeError, match="has not acquired"):
+        _ = lock.guard

@@ -172,3 +172,16 @@ async def test_a_blocking_call_that_has_to_wait_on_an_event_loop_warns(other):
     with pytest.warns(RuntimeWarning, match="blocks the event loop") as warned, other.lock("x"), other.lock("free"):
         releasing.join()
     assert len(lines(warned)) == 1
+
+
+def test_a_call_outside_asyncio_names_what_it_needs(other):
+    client = other.aio
+    for call in [
+        client.get("k"),
+        client.lock("x").__aenter__(),
+        client.register("s", "a:1", check=print),
+        client.job("j", every="1h").run_in_thread(print),
+    ]:
+        # This is how trio and curio start a coroutine.
+        with pytest.raises(RuntimeError, match="needs a running event loop of asyncio"):
+            call.send(None)

@@ -693,3 +693,25 @@ def test_nothing_is_left_behind(keystead_member, prefix):
     # Leases of garbage-collected locks are revoked in the background, so one may be left.
     assert threads <= 0 and descriptors <= 0 and leases <= 1
     assert kilobytes < 4096
+
+
+def test_a_child_that_was_forked_without_the_hooks_of_python_has_caches_and_a_log(keystead_member, prefix):
+    program = """
+        import ctypes, logging, os, sys, keystead
+        from servers import until
+        records = []
+        logging.getLogger("keystead").addFilter(lambda record: records.append(record.getMessage()))
+        client = keystead.Client(sys.argv[1], namespace=sys.argv[2])
+        cache, resolver = client.cache("k"), client.resolve("s")
+        # Only Python's own fork makes the GIL anew, so the log thread must not be waiting for it.
+        keystead._log.end()
+        if (child := ctypes.PyDLL(None).fork()) == 0:
+            cache.reach(client.put("k", "child").header.revision)
+            print(cache["k"].value.decode(), len(resolver.endpoints()), flush=True)
+            with client.lock("x") as guard:
+                client.delete(guard.key)
+                until(lambda: any("has lost its key" in record for record in records), "log record")
+                os._exit(0)
+        assert os.waitpid(child, 0)[1] == 0
+        """
+    assert run(program, keystead_member.url, prefix) == ["child", "0"]

@@ -14,6 +14,7 @@ import atexit as _atexit
 
 from . import _log, _native
 from ._cache import AsyncCache, AsyncCacheSubscription, Cache, CacheSubscription
+from ._candidate import AsyncCandidate, Candidate
 from ._check import Check
 from ._client import AsyncClient, Client
 from ._election import (
@@ -160,6 +161,7 @@ __all__ = [
     "AsyncBarrier",
     "AsyncCache",
     "AsyncCacheSubscription",
+    "AsyncCandidate",
     "AsyncClient",
     "AsyncCluster",
     "AsyncElection",
@@ -186,6 +188,7 @@ __all__ = [
     "CacheNotice",
     "CacheSubscription",
     "Cancelled",
+    "Candidate",
     "Check",
     "CheckFailure",
     "Client",

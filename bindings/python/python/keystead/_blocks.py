@@ -131,6 +131,11 @@ class Blocks(Generic[_T]):
     def begin(self, site: Site, acquired: _T, *, scoped: bool = True) -> None:
         self._open[site] = Block(site, acquired, scoped)
 
+    def own(self) -> _T | None:
+        """What the latest open block of the calling thread or task has acquired."""
+        caller, blocks = runner(), reversed(self._open.copy().values())
+        return next((block.acquired for block in blocks if block.site.runner() is caller), None)
+
     def discard(self, site: Site) -> None:
         """Forgets a block whose beginning was interrupted."""
         self._open.pop(site, None)

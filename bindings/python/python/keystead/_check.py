@@ -15,6 +15,7 @@ from typing import Any
 
 from . import _green
 from ._errors import Closed, Forked
+from ._event_loop import running_loop
 from ._modes import OnLoop, wait
 from ._values import Length
 
@@ -92,7 +93,7 @@ class CheckTask:
     def __init__(self, runner: Any, function: Callable[[], object]) -> None:
         # Kept beyond the task: without a runner, the check would fail between `cancel` and the withdrawal.
         self._runner = runner
-        self._task = asyncio.create_task(_run_on_loop(runner, function), name=_THREAD_NAME)
+        self._task = running_loop().create_task(_run_on_loop(runner, function), name=_THREAD_NAME)
 
     def cancel(self) -> None:
         """Ends the task. Any thread may call it."""

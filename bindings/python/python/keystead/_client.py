@@ -30,6 +30,7 @@ from ._operate import (
     Cluster,
     Maintenance,
 )
+from ._pickling import Origin, PickledAsOrigin, pickled_as_call
 from ._recipes import (
     AsyncBarrier,
     AsyncQueue,
@@ -43,13 +44,13 @@ from ._recipes import (
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session, SessionVerbs
 from ._stm import AsyncStm, Stm
-from ._values import Data, HasLease, Length, LockQueue, Service, locks, services
+from ._values import Data, FilePath, HasLease, Length, LockQueue, Service, locks, services
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
 
 
-class ClientVerbs(KvVerbs, ClientJobs):
+class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
     """A client of one Keystead or etcd cluster.
 
     Keys, values and names are `bytes`, or `str`, which is encoded as UTF-8; results are always `bytes`. Durations are
@@ -57,7 +58,8 @@ class ClientVerbs(KvVerbs, ClientJobs):
     accepts exactly one of: `key`; `key` and `end`, which is the first key outside the range; `prefix`, where "" means
     every key; or `from_key`, which means this key and every later one.
 
-    The client may be used by any number of threads or tasks. In a forked child it opens a new connection.
+    The client may be used by any number of threads or tasks. In a forked child it opens a new connection. It is
+    pickled as its options, which include the password.
 
     Every call may raise a `KeysteadError`. Arguments of a wrong type or range raise `TypeError` or `ValueError` before
     anything is sent.
@@ -166,6 +168,7 @@ class ClientVerbs(KvVerbs, ClientJobs):
 
     # Locks, elections and recipes.
 
+    @pickled_as_call
     def lock(
         self, name: Data, *, timeout: Length | None = None, ttl: Length | None = None, session: Session | None = None
     ) -> Lock:
@@ -184,7 +187,7 @@ class ClientVerbs(KvVerbs, ClientJobs):
         """
         if timeout is not None:
             timeout = _native.seconds(timeout)
-        return self._Lock(self._native.lock(name, _native_of(session), ttl), self._native.key_space, timeout)
+        return self._Lock(self._native.lock(name, _native_of(session), ttl), self, timeout)
 
     def try_lock(
         self, name: Data, *, ttl: Length | None = None, session: Session | None = None
@@ -212,6 +215,7 @@ class ClientVerbs(KvVerbs, ClientJobs):
         """
         return self._run(self._native.locks(prefix), locks)
 
+    @pickled_as_call
     def rwlock(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> RwLock:
         """A reader-writer lock. Sends nothing yet. `ttl` and `session` are as in `lock`.
 
@@ -223,6 +227,7 @@ class ClientVerbs(KvVerbs, ClientJobs):
         """
         return self._RwLock(self._native.rwlock(name, _native_of(session), ttl), self._native.key_space)
 
+    @pickled_as_call
     def semaphore(
         self, name: Data, permits: int, *, ttl: Length | None = None, session: Session | None = None
     ) -> Semaphore:
@@ -237,6 +242,7 @@ class ClientVerbs(KvVerbs, ClientJobs):
         native = self._native.semaphore(name, permits, _native_of(session), ttl)
         return self._Semaphore(native, self._native.key_space, permits)
 
+    @pickled_as_call
     def barrier(self, name: Data) -> Barrier:
         """A barrier. Sends nothing yet.
 
@@ -246,6 +252,7 @@ class ClientVerbs(KvVerbs, ClientJobs):
         """
         return self._Barrier(self._native.barrier(name))
 
+    @pickled_as_call
     def queue(self, name: Data) -> Queue:
         """A queue. Sends nothing yet.
 
@@ -259,6 +266,7 @@ class ClientVerbs(KvVerbs, ClientJobs):
         """
         return self._Queue(self._native.queue(name))
 
+    @pickled_as_call
     def election(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Election:
         """An election. Sends nothing yet. `ttl` and `session` are as in `lock`.
 
@@ -399,15 +407,17 @@ class ClientVerbs(KvVerbs, ClientJobs):
         """The same client, limited to the keys that start with `prefix` within its current namespace. Closing either
         closes both.
         """
-        return self._view(self._native.namespace(prefix))
+        return self._derived("namespace", prefix)
 
     def with_options(self, *, deadline: Length | None = None, requires_leader: bool | None = None) -> Self:
         """The same client with another `deadline` or `requires_leader` for its calls. Closing either closes both."""
-        return self._view(self._native.with_options(deadline, requires_leader))
+        return self._derived("with_options", deadline, requires_leader)
 
     def at(self, endpoint: str) -> Returns[Self]:
         """A client of one endpoint only, for calls to a certain member. It connects with its first call."""
-        return self._run(self._native.at(endpoint), self._view)
+        return self._run(
+            self._native.at(endpoint), lambda native: self._view(native, self._origin.then("at", endpoint))
+        )
 
     def sync_endpoints(self) -> Returns[list[str]]:
         """Reads the members' client URLs from the cluster and uses them as endpoints from now on. Returns them as a
@@ -415,11 +425,17 @@ class ClientVerbs(KvVerbs, ClientJobs):
         """
         return self._run(self._native.sync_endpoints())
 
-    @classmethod
-    def _view(cls, native):
-        view = cls.__new__(cls)
-        ClientVerbs.__init__(view, native)
-        return view
+    def _opening(self, endpoints, **options):
+        """Creates the native call that opens this client."""
+        _log.start()
+        if isinstance(endpoints, str):
+            endpoints = [endpoints]
+        elif isinstance(endpoints, bytes):
+            raise TypeError("expected endpoints as str, such as 'http://127.0.0.1:2379', not bytes")
+        elif endpoints is not None:
+            endpoints = list(endpoints)
+        self._origin = Origin(endpoints, options)
+        return _native.Client.open(endpoints, **options)
 
     def __repr__(self):
         return f"<{type(self).__name__} of {', '.join(self._native.endpoints)}>"
@@ -431,18 +447,6 @@ def _native_of(session):
     if not isinstance(session, SessionVerbs):
         raise TypeError(f"expected a session from Client.session(), not {type(session).__name__}")
     return session._share()
-
-
-def _opening(endpoints, **options):
-    """Creates the native call that opens a client."""
-    _log.start()
-    if isinstance(endpoints, str):
-        endpoints = [endpoints]
-    elif isinstance(endpoints, bytes):
-        raise TypeError("expected endpoints as str, such as 'http://127.0.0.1:2379', not bytes")
-    elif endpoints is not None:
-        endpoints = list(endpoints)
-    return _native.Client.open(endpoints, **options)
 
 
 @own_examples
@@ -461,9 +465,9 @@ class Client(ClientVerbs, Blocking):
         *,
         user: str | None = None,
         password: str | None = None,
-        ca: str | None = None,
-        cert: str | None = None,
-        key: str | None = None,
+        ca: FilePath | None = None,
+        cert: FilePath | None = None,
+        key: FilePath | None = None,
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,
@@ -487,7 +491,7 @@ class Client(ClientVerbs, Blocking):
 
         Raises `Unavailable` if no endpoint answered, `InvalidArgument` if an endpoint is not a valid URL.
         """
-        call = _opening(
+        call = self._opening(
             endpoints,
             user=user,
             password=password,
@@ -572,7 +576,7 @@ class Client(ClientVerbs, Blocking):
     @property
     def aio(self) -> AsyncClient:
         """The same client for asyncio. Both share all connections and options."""
-        return AsyncClient._view(self._native)
+        return AsyncClient._view(self._native, self._origin)
 
     def close(self) -> None:
         """Closes the client. Revokes the leases of its sessions, which takes one second at most. Later calls raise
@@ -605,9 +609,9 @@ class AsyncClient(ClientVerbs, OnLoop):
         *,
         user: str | None = None,
         password: str | None = None,
-        ca: str | None = None,
-        cert: str | None = None,
-        key: str | None = None,
+        ca: FilePath | None = None,
+        cert: FilePath | None = None,
+        key: FilePath | None = None,
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,
@@ -621,7 +625,7 @@ class AsyncClient(ClientVerbs, OnLoop):
         """Takes the options of `Client`. Connects when it is entered as a context manager, otherwise with its first
         call.
         """
-        call = _opening(
+        call = self._opening(
             endpoints,
             user=user,
             password=password,
@@ -711,7 +715,7 @@ class AsyncClient(ClientVerbs, OnLoop):
     @property
     def sync(self) -> Client:
         """The same client for threads. Both share all connections and options."""
-        return Client._view(self._native)
+        return Client._view(self._native, self._origin)
 
     @awaited
     async def close(self) -> None:

@@ -18,12 +18,14 @@ from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
 from ._tick import Tick
-from ._values import Data, HasLease, JobStatus, Length, LockQueue, Service
+from ._values import Data, FilePath, HasLease, JobStatus, Length, LockQueue, Service
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
 
 class Client:
+    def __reduce__(self) -> tuple[Any, ...]: ...
+    def __copy__(self) -> Self: ...
     def job(
         self, name: Data, *, every: Length, tick: Tick | Callable[[], Tick] | None = None, retry: bool = False
     ) -> Job: ...
@@ -165,9 +167,9 @@ class Client:
         *,
         user: str | None = None,
         password: str | None = None,
-        ca: str | None = None,
-        cert: str | None = None,
-        key: str | None = None,
+        ca: FilePath | None = None,
+        cert: FilePath | None = None,
+        key: FilePath | None = None,
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,
@@ -199,6 +201,8 @@ class Client:
     ) -> None: ...
 
 class AsyncClient:
+    def __reduce__(self) -> tuple[Any, ...]: ...
+    def __copy__(self) -> Self: ...
     def job(
         self, name: Data, *, every: Length, tick: Tick | Callable[[], Tick] | None = None, retry: bool = False
     ) -> AsyncJob: ...
@@ -349,9 +353,9 @@ class AsyncClient:
         *,
         user: str | None = None,
         password: str | None = None,
-        ca: str | None = None,
-        cert: str | None = None,
-        key: str | None = None,
+        ca: FilePath | None = None,
+        cert: FilePath | None = None,
+        key: FilePath | None = None,
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,

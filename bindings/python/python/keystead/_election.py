@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import functools
+import threading
+from collections.abc import Awaitable, Callable
 from typing import Any, Self
 
+from . import _background
+from ._blocks import Site
+from ._candidate import AsyncCandidate, Candidate
 from ._claims import Demand
 from ._guard import Taking, _AsyncGuard, _BlockingGuard
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._native import KeyValue
+from ._pickling import PickledAsCall
 from ._rescue import let_go, rescued
 from ._values import Data, LeaderEvent, Length
 
@@ -53,7 +59,7 @@ class AsyncLeadership(LeadershipVerbs, _AsyncGuard):
         await self._release()
 
 
-class ElectionVerbs(Taking):
+class ElectionVerbs(Taking, PickledAsCall):
     """An election by name. Candidates lead in the order in which they campaigned. Candidates of Go's
     `concurrency.Election` with the same name take part in the same election.
     """
@@ -80,6 +86,12 @@ class ElectionVerbs(Taking):
     def observe(self) -> LeaderObserver:
         """Observes the election: iterating returns the current leader, then every change."""
         return self._Observer(self._native.observe())
+
+    def _candidate(self, kind: Any, value: Data, function: Any) -> Any:
+        request = functools.partial(self._native.campaign, value, None)
+        # Checks the value while the caller can get the error. A call that is not run sends nothing.
+        request()
+        return kind(request, lambda native: self._Guard(native, self._demand, Site()), function, str(self._demand))
 
 
 class LeaderObserver(Blocking):
@@ -121,8 +133,42 @@ class Election(ElectionVerbs, Blocking):
     _Guard = Leadership
     _Observer = LeaderObserver
 
+    def lead(self, value: Data, function: Callable[[Leadership, threading.Event], object]) -> Candidate:
+        """Campaigns with `value` on a thread of its own, and calls `function(leadership, stop)` there whenever it is
+        elected. Returns the candidate at once.
+
+        The function must return soon after `stop` is set: the leadership is lost, or the candidate is being closed.
+        When it returns or raises an exception, which is logged, the candidate resigns and campaigns again. It also
+        outlasts outages, unless the election was given a `session`.
+
+        >>> def plan(leadership, stop):
+        ...     while not stop.wait(10):
+        ...         leadership.put("plan", "written by the leader")
+        >>> with client.election("elections/scheduler").lead("10.0.0.1:8080", plan):
+        ...     print("the program's other work")
+        """
+        _background.check_callback(function, may_be_async=False)
+        return self._candidate(Candidate, value, function)
+
 
 class AsyncElection(ElectionVerbs, OnLoop):
     __doc__ = ElectionVerbs.__doc__
     _Guard = AsyncLeadership
     _Observer = AsyncLeaderObserver
+
+    def lead(self, value: Data, function: Callable[[AsyncLeadership], Awaitable[object]]) -> AsyncCandidate:
+        """Campaigns with `value` in a task of its own, and awaits `function(leadership)` there whenever it is elected.
+        Returns the candidate at once.
+
+        The function is cancelled when the leadership is lost or the candidate is closed. When it returns or raises an
+        exception, which is logged, the candidate resigns and campaigns again. It also outlasts outages, unless the
+        election was given a `session`.
+
+        >>> async def plan(leadership):
+        ...     await leadership.put("plan", "written by the leader")
+        ...     await leadership.lost()
+        >>> async with client.election("elections/scheduler").lead("10.0.0.1:8080", plan):
+        ...     print("the program's other work")
+        """
+        _background.check_callback(function, may_be_async=True)
+        return self._candidate(AsyncCandidate, value, function)

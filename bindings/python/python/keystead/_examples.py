@@ -20,6 +20,7 @@ def own_examples(client: _Client) -> _Client:
         if name not in vars(client) and ">>>" in (method.__doc__ or ""):
             own = FunctionType(method.__code__, method.__globals__, name, method.__defaults__, method.__closure__)
             own.__kwdefaults__ = method.__kwdefaults__
+            own.__dict__.update(method.__dict__)
             own.__annotations__ = method.__annotations__
             own.__qualname__ = f"{client.__name__}.{name}"
             own.__doc__ = _chosen(method.__doc__, of_asyncio)

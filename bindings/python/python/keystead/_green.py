@@ -10,7 +10,7 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from . import _native, _platform
+from . import _forks, _native
 from ._errors import Forked
 
 
@@ -204,4 +204,4 @@ def _in_child() -> None:
     _calls.clear()
 
 
-_platform.in_forked_child(_in_child)
+_forks.in_child(_in_child)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
+from . import _background
 from ._blocks import Site
 from ._claims import Claim
 from ._errors import KeysteadError, LockLost
@@ -30,6 +32,8 @@ class GuardVerbs(Kept):
     asyncio the body is cancelled when it is lost. A guard that is garbage-collected is released in the background,
     with a `DroppedWarning`.
     """
+
+    _callbacks: _LossCallbacks | None = None
 
     def __init__(self, native: Any, demand: Any, site: Any) -> None:
         self._native = native
@@ -95,7 +99,13 @@ class GuardVerbs(Kept):
         """Starts the release. Returns the call that waits for it, which fails if the lock had been lost before."""
         self._place = None
         self._claim.withdraw()
+        if self._callbacks is not None:
+            self._callbacks.before_release()
         return self._native.release().detach()
+
+    def _expect_loss(self) -> _LossCallbacks:
+        self._callbacks = self._callbacks or _LossCallbacks(self._native)
+        return self._callbacks
 
     def _begin_block(self, site, *, scoped=True):
         """Notes that the function at `site` must release the lock."""
@@ -104,8 +114,43 @@ class GuardVerbs(Kept):
     def _dropped(self):
         return f"the {self._demand.kind} {self._demand.name!r} is released" if self.held else None
 
+    def __del__(self) -> None:
+        try:
+            super().__del__()
+        finally:
+            # The call that waits for the loss would keep the lock.
+            if self._callbacks is not None and self._place is not None and not sys.is_finalizing():
+                self._native.release_in_background()
+
+
+class _LossCallbacks:
+    """Tells the callbacks of a guard a loss from a release, also if the holder notices the loss first and releases."""
+
+    def __init__(self, native: Any) -> None:
+        self._native = native
+        self._was_lost = False
+
+    def before_release(self) -> None:
+        self._was_lost |= self._native.state[0] == "lost" and not self._native.released
+
+    def are_due(self) -> bool:
+        """Call it once the native `lost` has returned."""
+        return not self._native.released or self._was_lost
+
 
 class _BlockingGuard(GuardVerbs, Blocking):
+    def on_lost(self, callback: Callable[[str], object]) -> None:
+        """Calls `callback` with the cause, on a thread of its own, if this is lost before it is released."""
+        _background.check_callback(callback, may_be_async=False)
+        native, callbacks = self._native, self._expect_loss()
+
+        def report() -> None:
+            loss = wait(native.lost(None))
+            if callbacks.are_due():
+                _background.call(callback, loss)
+
+        _background.on_thread("keystead-on-lost", report)
+
     @rescued(let_go)
     def __enter__(self) -> Self:
         self._begin_block(Site())
@@ -150,6 +195,18 @@ class _AsyncGuard(GuardVerbs, OnLoop):
         self._given_up = False
         self._threads = set()
         super().__init__(native, demand, site)
+
+    def on_lost(self, callback: Callable[[str], object]) -> None:
+        """Calls `callback` with the cause, in a task of its own, if this is lost before it is released. It may be async."""
+        _background.check_callback(callback, may_be_async=True)
+        native, callbacks = self._native, self._expect_loss()
+
+        async def report() -> None:
+            loss = await OnLoop._run(native.lost(None))
+            if callbacks.are_due():
+                await _background.call_on_loop(callback, loss)
+
+        _background.in_task("keystead-on-lost", report)
 
     @awaited
     async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T:

@@ -12,8 +12,10 @@ from typing import Any, ParamSpec, TypeVar
 
 from ._blocks import Blocks, Site
 from ._errors import KeysteadError, LockLost
+from ._event_loop import running_loop
 from ._held import CancelledOnLoss, warn_of_abandoned_thread
 from ._modes import Blocking, OnLoop, Returns, awaited
+from ._pickling import PickledAsCall, pickled_as_call
 from ._rescue import rescued
 from ._tick import Tick, native_tick
 from ._values import Data, JobStatus, Length, jobs
@@ -25,6 +27,7 @@ _P = ParamSpec("_P")
 class ClientJobs:
     """The methods of a client for jobs."""
 
+    @pickled_as_call
     def job(
         self, name: Data, *, every: Length, tick: Tick | Callable[[], Tick] | None = None, retry: bool = False
     ) -> Job:
@@ -103,7 +106,7 @@ class JobRun:
         return 1, output + "".join(traceback.format_exception(error))
 
 
-class JobVerbs:
+class JobVerbs(PickledAsCall):
     """A job: a context manager whose block gets a `JobRun`, or None if there is nothing to do. In asyncio the body
     is cancelled when the run is lost.
 
@@ -214,6 +217,8 @@ class AsyncJob(JobVerbs, OnLoop):
             with Job(self._start) as run:
                 return run and function(run, *args)
 
+        # `to_thread` would not say why it finds no loop under trio.
+        running_loop()
         return await asyncio.to_thread(work)
 
     async def __aenter__(self) -> JobRun | None:
@@ -247,6 +252,7 @@ class AsyncJob(JobVerbs, OnLoop):
             raise LockLost("the run of the job was lost") from error
         return self._recorded(run._record(error), error)
 
+    @awaited
     async def _recorded(self, recording, error):
         try:
             if recording is not None:

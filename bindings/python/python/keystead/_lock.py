@@ -14,6 +14,7 @@ from ._errors import LockTimeout
 from ._guard import AsyncGuard, Guard, Taking
 from ._holds import Holds
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
+from ._pickling import PickledAsCall
 from ._rescue import rescued
 from ._values import Length
 
@@ -22,7 +23,7 @@ _Function = TypeVar("_Function", bound=Callable[..., Any])
 _AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
-class LockVerbs(Taking):
+class LockVerbs(Taking, PickledAsCall):
     """A lock by name. The server grants it in the order of the requests. It also excludes Go's `concurrency.Mutex`
     and etcdctl's `lock` of the same name.
 
@@ -35,9 +36,10 @@ class LockVerbs(Taking):
     not reentrant: without a timeout, asking for it again inside its block raises `Deadlock`.
     """
 
-    def __init__(self, native: Any, key_space: Any, timeout: Length | None) -> None:
+    def __init__(self, native: Any, client: Any, timeout: Length | None) -> None:
         self._native = native
-        self._demand = Demand("lock", key_space, native.name)
+        self._client = client
+        self._demand = Demand("lock", client._native.key_space, native.name)
         self._timeout = timeout
         self._holds = Holds()
 
@@ -56,6 +58,25 @@ class LockVerbs(Taking):
     def try_lock(self) -> Returns[Guard | None]:
         """Takes the lock if it is free, otherwise returns None. It never joins the lock's queue."""
         return self._take_if_free(self._native.try_lock(), self._demand)
+
+    def owned(self) -> bool:
+        """Whether the calling thread or task has taken the lock through this object, with `acquire` or in a block, and
+        still holds it. Judged by the local clock; sends nothing.
+        """
+        return (guard := self._holds.own()) is not None and guard.held
+
+    @property
+    def guard(self) -> Guard:
+        """The guard of the lock that the calling thread or task has taken through this object, with `acquire` or in a
+        block. Raises `RuntimeError` if it has taken none.
+        """
+        if (guard := self._holds.own()) is None:
+            raise RuntimeError("the calling thread or task has not acquired the lock through this object")
+        return guard
+
+    def _queue(self):
+        """Counts the holder and the waiting clients."""
+        return self._client.range(prefix=self._native.name + b"/", count_only=True)
 
     def _abandon_release(self, taken):
         if guard := self._holds.release(taken):
@@ -129,6 +150,10 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
             raise
         return True
 
+    def locked(self) -> bool:
+        """Asks the cluster whether any client holds the lock. That may have changed when this returns."""
+        return self._queue().count > 0
+
     def __call__(self, function: _Function) -> _Function:
         _refuse_generator(function)
         if inspect.iscoroutinefunction(function):
@@ -196,6 +221,11 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
         """
         async with self.lock() as guard:
             return await guard.run_in_thread(function, *args)
+
+    @awaited
+    async def locked(self) -> bool:
+        """Asks the cluster whether any client holds the lock. That may have changed when this returns."""
+        return (await self._queue()).count > 0
 
     def __call__(self, function: _AsyncFunction) -> _AsyncFunction:
         _refuse_generator(function)

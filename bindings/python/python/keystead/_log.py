@@ -7,14 +7,15 @@ import logging
 import os
 import sys
 import threading
+import traceback
 from collections.abc import Callable
 from time import sleep
 
-from . import _green, _native, _platform
+from . import _forks, _green, _native
 
-_logger = logging.getLogger("keystead")
+logger = logging.getLogger("keystead")
 # Keeps Python from printing warnings to stderr in programs that have not set up logging.
-_logger.addHandler(logging.NullHandler())
+logger.addHandler(logging.NullHandler())
 _starting = threading.Lock()
 # Held while the thread passes on records.
 _taking: "threading.Lock | None" = None
@@ -27,6 +28,7 @@ started = False
 def start() -> None:
     """Starts the thread that takes log records, unless it runs in this process already."""
     global _descriptor, _taking, started
+    _forks.notice()
     with _starting:
         # A thread that is started this late never runs.
         if started or sys.is_finalizing():
@@ -51,11 +53,19 @@ def start() -> None:
 
 def end() -> None:
     """Passes on the remaining records and ends the thread. Must run before the interpreter exits."""
+    _forks.notice()
     _native.end_records()
     if _taking is not None:
         _taking.acquire(timeout=1)
     else:
         _take(_native.try_next_record)
+
+
+def failure(message: str, error: BaseException) -> None:
+    """Logs an exception that no caller can get. In a program that has not set up logging, it goes to stderr."""
+    logger.error(message, exc_info=error)
+    if all(isinstance(handler, logging.NullHandler) for handler in logger.handlers + logging.root.handlers):
+        print(f"keystead: {message}\n", *traceback.format_exception(error), sep="", end="", file=sys.stderr)
 
 
 def _take_blocking(taking: threading.Lock) -> None:
@@ -84,14 +94,14 @@ def _take(next_record: Callable[[], tuple[int, float, str, str, int] | None]) ->
 
 def _log(level: int, at: float, module: str, message: str, lost_before: int) -> None:
     if lost_before:
-        _logger.warning("%d log records were dropped: they arrived faster than `logging` took them", lost_before)
-    if not _logger.isEnabledFor(level):
+        logger.warning("%d log records were dropped: they arrived faster than `logging` took them", lost_before)
+    if not logger.isEnabledFor(level):
         return
-    record = _logger.makeRecord(_logger.name, level, module, 0, message, (), None)
+    record = logger.makeRecord(logger.name, level, module, 0, message, (), None)
     # Corrects the time to when the event happened.
     record.relativeCreated += (at - record.created) * 1000
     record.created, record.msecs = at, at % 1 * 1000
-    _logger.handle(record)
+    logger.handle(record)
 
 
 def _in_child() -> None:
@@ -101,4 +111,4 @@ def _in_child() -> None:
     _descriptor, _starting, _taking, started = None, threading.Lock(), None, False
 
 
-_platform.in_forked_child(_in_child)
+_forks.in_child(_in_child)

@@ -19,9 +19,10 @@ import weakref
 from collections.abc import Coroutine
 from typing import Generic, NoReturn, TypeVar
 
-from . import _green, _log, _native, _platform
+from . import _forks, _green, _log, _native, _platform
 from ._claims import suspect, warn_of_blocked_loop
 from ._errors import KeysteadError, LockTimeout
+from ._event_loop import running_loop
 from ._kept import Kept
 from ._rescue import rescued
 
@@ -38,10 +39,16 @@ class Opens(Generic[_T]):
     """Like `Returns`, for a result that is a context manager. In asyncio the method returns an `Opening`."""
 
 
-def wait(call):
-    """Runs a call and returns its result. Blocks the calling thread, or only the green thread if it is one."""
+def _begin() -> None:
+    """Prepares this process for a call."""
+    _forks.notice()
     if not _log.started:
         _log.start()
+
+
+def wait(call):
+    """Runs a call and returns its result. Blocks the calling thread, or only the green thread if it is one."""
+    _begin()
     return _green.wait(call) if "greenlet" in sys.modules else call.wait()
 
 
@@ -113,9 +120,8 @@ class OnLoop:
 
 
 async def _complete(call, wrap=None):
-    if not _log.started:
-        _log.start()
-    loop = asyncio.get_running_loop()
+    _begin()
+    loop = running_loop()
     queue = _queue(loop)
     future, tokens = loop.create_future(), []
     try:
@@ -253,4 +259,4 @@ def _in_child():
     _queues = {}
 
 
-_platform.in_forked_child(_in_child)
+_forks.in_child(_in_child)

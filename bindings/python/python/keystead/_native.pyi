@@ -304,8 +304,14 @@ class Op:
 def set_threads(threads: int) -> bool:
     """Sets the number of I/O threads. Returns false if they are already running."""
 
+def forks() -> int:
+    """The number of forks between the process that imported this module and the current one."""
+
 def keep_records() -> None:
     """Starts to collect the client's log records for `next_record`."""
+
+def warn(message: str) -> None:
+    """Queues a warning among the client's log records."""
 
 def next_record() -> tuple[int, float, str, str, int] | None:
     """Blocks until there is a log record: level, time in seconds, module, message, number of records dropped before

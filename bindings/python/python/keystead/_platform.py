@@ -1,24 +1,15 @@
-"""What the package does differently on Windows, which has no `fork` and whose default event loop has no `add_reader`."""
+"""What the package does differently on Windows, whose default event loop has no `add_reader`."""
 
 import asyncio
 import contextlib
-import os
 import selectors
-import sys
 import threading
 import weakref
-from collections.abc import Callable
 
 from . import _native
 
 # How often a relay checks whether its event loop was closed. asyncio does not announce that.
 _CLOSED_CHECK_SECS = 1.0
-
-
-def in_forked_child(handler: Callable[[], None]) -> None:
-    """Calls `handler` in the child after each fork."""
-    if sys.platform != "win32":
-        os.register_at_fork(after_in_child=handler)
 
 
 def drain_when_readable(loop: asyncio.AbstractEventLoop, queue: _native.Loop) -> None:

@@ -9,10 +9,11 @@ from typing import Any
 from ._claims import Demand
 from ._guard import AsyncGuard, Guard, Taking
 from ._modes import Blocking, OnLoop, Opens, Returns
+from ._pickling import PickledAsCall
 from ._values import Data, Length
 
 
-class RwLockVerbs(Taking):
+class RwLockVerbs(Taking, PickledAsCall):
     """A reader-writer lock by name: many readers or one writer, in the order of the requests."""
 
     def __init__(self, native: Any, key_space: Any) -> None:
@@ -44,7 +45,7 @@ class RwLockVerbs(Taking):
         return self._take_if_free(self._native.try_write(), self._writing)
 
 
-class SemaphoreVerbs(Taking):
+class SemaphoreVerbs(Taking, PickledAsCall):
     """A semaphore by name. All clients must use the same number of permits."""
 
     def __init__(self, native: Any, key_space: Any, permits: int) -> None:
@@ -65,7 +66,7 @@ class SemaphoreVerbs(Taking):
         return self._take_if_free(self._native.try_acquire(), self._demand)
 
 
-class BarrierVerbs:
+class BarrierVerbs(PickledAsCall):
     """A barrier by name. While it is closed, `wait` blocks in every client."""
 
     def __init__(self, native: Any) -> None:
@@ -91,7 +92,7 @@ class BarrierVerbs:
         return self._run(self._native.wait(timeout))
 
 
-class QueueVerbs:
+class QueueVerbs(PickledAsCall):
     """A queue by name. Items leave it in the order in which they were added, and each goes to one client."""
 
     def __init__(self, native: Any) -> None:

@@ -3,13 +3,10 @@
 from collections.abc import Callable
 from typing import Any
 
-from . import _green, _platform
+from . import _green
 from ._errors import Closed
 from ._modes import wait
-from ._native import Call
-
-# The number of forks since the import. Reading it costs less than `os.getpid`.
-_forks = 0
+from ._native import Call, forks
 
 
 class Reopened:
@@ -17,36 +14,28 @@ class Reopened:
 
     def __init__(self, native: Any, opening: Callable[[], Call]) -> None:
         self._copy, self._opening = native, opening
-        self._forks = _forks
+        self._forks = forks()
         self._closed = False
         self._loading: dict[int, Any] = {}
 
     @property
     def _native(self) -> Any:
-        if self._forks != _forks:
+        if self._forks != forks():
             self._reopen()
         return self._copy
 
     def _reopen(self) -> None:
         # Each process has its own lock, because a thread of the parent may have held that one.
-        with self._loading.setdefault(_forks, _green.new_lock()):
-            if self._forks == _forks:
+        with self._loading.setdefault(forks(), _green.new_lock()):
+            if self._forks == forks():
                 return
             if self._closed:
                 raise Closed(f"the {type(self).__name__} was closed")
             self._copy = wait(self._opening())
-            self._forks = _forks
+            self._forks = forks()
             if self._closed:
                 self._copy.close()
 
     def _close(self) -> None:
         self._closed = True
         self._copy.close()
-
-
-def _in_child() -> None:
-    global _forks
-    _forks += 1
-
-
-_platform.in_forked_child(_in_child)

@@ -30,7 +30,10 @@ class ServerStartError(RuntimeError):
 
     def __init__(self, reason: str, log: str) -> None:
         super().__init__(f"{reason}; its log:\n{log}" if log else f"{reason}; it logged nothing")
-        self.log = log
+        self._reason, self.log = reason, log
+
+    def __reduce__(self) -> tuple[type[Self], tuple[str, str]]:
+        return type(self), (self._reason, self.log)
 
 
 class Server:

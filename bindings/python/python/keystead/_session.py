@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from types import TracebackType
 from typing import Any, Self
 
-from ._errors import Forked, SessionLost
+from . import _background
+from ._errors import SessionLost
 from ._held import CancelledOnLoss
 from ._kept import Kept
 from ._modes import Blocking, OnLoop, Returns, wait
@@ -101,19 +101,9 @@ class Session(SessionVerbs, Blocking):
 
     def on_lost(self, callback: Callable[[str], object]) -> None:
         """Calls `callback` with the cause when the session is lost or closed, on a thread of its own."""
-        if not callable(callback):
-            raise TypeError(f"expected a callable that takes the cause, not {type(callback).__name__}")
+        _background.check_callback(callback, may_be_async=False)
         native = self._share()
-
-        def report():
-            try:
-                loss = wait(native.lost(None))
-            except Forked:
-                # A green thread survives a fork. The parent reports the loss.
-                return
-            callback(loss)
-
-        threading.Thread(target=report, name="keystead-on-lost", daemon=True).start()
+        _background.on_thread("keystead-on-lost", lambda: _background.call(callback, wait(native.lost(None))))
 
     def __enter__(self) -> Self:
         return self

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Callable
 from datetime import datetime
 
 from . import _native
@@ -52,11 +53,11 @@ def _unix_ms(time: datetime | float) -> int:
     return int(time * 1000)
 
 
-def native_tick(tick: object) -> tuple[int | None, int | None, float] | None:
+def native_tick(tick: Tick | Callable[[], object] | None) -> tuple[int | None, int | None, float] | None:
     """The argument of the native `start_job`, for a tick, a function that returns one, or None."""
     if tick is None:
         return None
-    named = tick() if callable(tick) else tick
+    named = tick if isinstance(tick, Tick) or not callable(tick) else tick()
     if not isinstance(named, Tick):
         raise TypeError(f"expected a tick such as keystead.Tick.clock(), not {type(named).__name__}")
     return named._scheduled_ms, named._fired_ms, named._offset_secs

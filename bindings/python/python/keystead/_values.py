@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple, Protocol, TypeAlias, TypedDict
@@ -16,15 +17,18 @@ Data: TypeAlias = str | bytes | bytearray
 Length: TypeAlias = float | str | timedelta
 """A duration: seconds as a number, a `timedelta`, or a text such as "10s", "500ms" or "1h30m"."""
 
+FilePath: TypeAlias = str | os.PathLike[str]
+"""The path of a file."""
+
 
 class ConnectOptions(TypedDict, total=False):
     """The connect options of `Client` and `AsyncClient`. See `Client`."""
 
     user: str | None
     password: str | None
-    ca: str | None
-    cert: str | None
-    key: str | None
+    ca: FilePath | None
+    cert: FilePath | None
+    key: FilePath | None
     server_name: str | None
     insecure_skip_verify: bool | None
     namespace: Data | None

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from types import TracebackType
 from typing import Any, Self
 
-from ._errors import Compacted
+from . import _background, _log
+from ._errors import Closed, Compacted, Forked, KeysteadError
 from ._modes import Blocking, OnLoop, awaited
 from ._native import Diff, Event, Events, KeyValue, Reset
 from ._values import Lag, Length, Notice
@@ -24,10 +25,11 @@ class WatchVerbs:
         self._native = native
         # Notices that were fetched but not returned yet, in reverse order.
         self._taken = []
+        self._cancelled = False
 
     def cancel(self) -> None:
         """Ends the watch and drops the notices that were not read. Never blocks."""
-        self._taken = []
+        self._taken, self._cancelled = [], True
         self._native.cancel()
 
     def lag(self) -> Lag:
@@ -40,6 +42,14 @@ class WatchVerbs:
         return (
             f"<{type(self).__name__} at revision {lag.revision}, {'connected' if lag.connected else 'not connected'}>"
         )
+
+    def _has_failed(self, error: KeysteadError) -> bool:
+        """Ends a watch whose callback gets no more changes. Returns false if the program itself caused that."""
+        self.cancel()
+        if isinstance(error, Closed | Forked):
+            return False
+        _log.failure("a watch has ended, so its callback gets no more changes", error)
+        return True
 
     def _rest(self):
         rest, self._taken = self._taken[::-1], []
@@ -96,6 +106,31 @@ class Watch(WatchVerbs, Blocking):
             for notice in batch:
                 yield from _changes(notice)
 
+    def on_event(
+        self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None
+    ) -> Self:
+        """Calls `callback` with each of the `events`, in order and on a thread of its own, until the watch is cancelled.
+        Returns this watch, which the program need not keep.
+
+        An exception of `callback` is logged, and the next change is delivered. An error that ends the watch is logged
+        and passed to `on_error`. With `state_first=True` and `on_gap="diff"`, a compaction is no such error.
+        """
+        for each in [callback] if on_error is None else [callback, on_error]:
+            _background.check_callback(each, may_be_async=False)
+
+        def deliver() -> None:
+            try:
+                for event in self.events():
+                    if self._cancelled:
+                        return
+                    _background.call(callback, event)
+            except KeysteadError as error:
+                if self._has_failed(error) and on_error is not None:
+                    _background.call(on_error, error)
+
+        _background.on_thread("keystead-watch", deliver, missed="the callback of a watch")
+        return self
+
     def __iter__(self) -> Self:
         return self
 
@@ -144,6 +179,32 @@ class AsyncWatch(WatchVerbs, OnLoop):
             for notice in batch:
                 for change in _changes(notice):
                     yield change
+
+    def on_event(
+        self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None
+    ) -> Self:
+        """Calls `callback` with each of the `events`, in order and in a task of its own, until the watch is cancelled.
+        Returns this watch, which the program need not keep.
+
+        An exception of `callback` is logged, and the next change is delivered. An error that ends the watch is logged
+        and passed to `on_error`. With `state_first=True` and `on_gap="diff"`, a compaction is no such error.
+        Both functions may be async.
+        """
+        for each in [callback] if on_error is None else [callback, on_error]:
+            _background.check_callback(each, may_be_async=True)
+
+        async def deliver() -> None:
+            try:
+                async for event in self.events():
+                    if self._cancelled:
+                        return
+                    await _background.call_on_loop(callback, event)
+            except KeysteadError as error:
+                if self._has_failed(error) and on_error is not None:
+                    await _background.call_on_loop(on_error, error)
+
+        _background.in_task("keystead-watch", deliver)
+        return self
 
     def __aiter__(self) -> Self:
         return self

@@ -1,0 +1,105 @@
+"""Threads and tasks that run the program's callbacks. None of them fails without a log record."""
+
+import asyncio
+import contextlib
+import inspect
+import threading
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any
+
+from . import _forks, _log, _native
+from ._errors import Closed, Forked
+from ._event_loop import running_loop
+
+# An event loop keeps only weak references to its tasks.
+_tasks: set["asyncio.Task[None]"] = set()
+# What a forked child may believe to be running.
+_missed: dict[threading.Thread, str] = {}
+
+
+def on_thread(name: str, work: Callable[[], None], *, missed: str | None = None) -> threading.Thread:
+    """Runs `work` on a thread that does not keep the process alive. It is green if `threading` was patched.
+
+    A child that is forked meanwhile warns that `missed` does not run there.
+    """
+
+    def run() -> None:
+        with logging_failure(f"the thread {name} has stopped"), contextlib.suppress(Closed, Forked):
+            work()
+        _missed.pop(thread, None)
+
+    thread = threading.Thread(target=run, name=name, daemon=True)
+    if missed is not None:
+        _missed[thread] = missed
+    thread.start()
+    return thread
+
+
+def in_task(name: str, work: Callable[[], Coroutine[Any, Any, None]]) -> "asyncio.Task[None]":
+    """Runs `work` in a task of the running event loop."""
+
+    async def run() -> None:
+        with logging_failure(f"the task {name} has stopped"), contextlib.suppress(Closed, Forked):
+            await work()
+
+    task = running_loop().create_task(run(), name=name)
+    _tasks.add(task)
+    task.add_done_callback(_tasks.discard)
+    return task
+
+
+def check_callback(callback: Any, *, may_be_async: bool) -> None:
+    """Raises `TypeError` now for a callback that would fail, or do nothing, in the background."""
+    if not callable(callback):
+        raise TypeError(f"expected a callable, not {type(callback).__name__}")
+    if inspect.iscoroutinefunction(callback) and not may_be_async:
+        raise TypeError("an async function needs an event loop: use `client.aio`")
+
+
+def call(callback: Callable[..., object], *args: object) -> None:
+    """Calls a function of the program, and logs its exception."""
+    with logging_failure(_raised(callback)):
+        callback(*args)
+
+
+async def call_on_loop(callback: Callable[..., object], *args: object) -> None:
+    """Like `call`, for a function that may be async."""
+    with logging_failure(_raised(callback)):
+        if inspect.isawaitable(result := callback(*args)):
+            await result
+
+
+def _raised(callback: object) -> str:
+    return f"the callback {getattr(callback, '__qualname__', type(callback).__name__)} raised an exception"
+
+
+@contextlib.contextmanager
+def logging_failure(message: str) -> Iterator[None]:
+    """Logs the exception of a block and continues. Only Ctrl-C, an exit and the end of the task itself pass."""
+    try:
+        yield
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except SystemExit as error:
+        # On a thread it would end only that thread, without a word.
+        _log.failure(message, error)
+        raise
+    except BaseException as error:
+        # The timeouts of gevent and eventlet are no `Exception`, nor is the cancellation of something that was awaited.
+        if isinstance(error, asyncio.CancelledError) and _is_cancelled():
+            raise
+        _log.failure(message, error)
+
+
+def _is_cancelled() -> bool:
+    task = asyncio.current_task() if asyncio._get_running_loop() else None
+    return task is not None and task.cancelling() > 0
+
+
+def _in_child() -> None:
+    for what in set(_missed.values()):
+        _native.warn(f"{what} runs only in the parent process; start it after the fork if this process needs it")
+    _missed.clear()
+
+
+_forks.in_child(_in_child)

@@ -1,0 +1,143 @@
+"""Candidates that run a function while they lead, and then campaign again."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import Callable, Iterator
+from types import TracebackType
+from typing import Any, Self
+
+from . import _background, _log, _native
+from ._errors import Closed, Forked, KeysteadError, LockLost
+from ._interruptible import Interruptible
+from ._modes import Blocking, OnLoop, awaited
+
+_NAME = "keystead-candidate"
+# Between two campaigns, so that a function that returns at once does not keep the cluster busy.
+_MIN_PAUSE_SECS = 1.0
+# The pause doubles up to this while campaigns fail.
+_MAX_PAUSE_SECS = 16.0
+
+
+class CandidateVerbs:
+    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
+    program keeps no reference to it. As a context manager it is closed at the end of the block.
+    """
+
+    def __init__(self, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str) -> None:
+        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
+        self._request, self._elected, self._function, self._what = request, elected, function, what
+        self._leadership = None
+        self._pause_secs = _MIN_PAUSE_SECS
+        self._start()
+
+    @property
+    def leads(self) -> bool:
+        """Whether this candidate leads now, judged by the local clock. Sends nothing."""
+        return (leadership := self._leadership) is not None and leadership.held
+
+    @contextlib.contextmanager
+    def _round(self) -> Iterator[None]:
+        """Logs why a campaign or a term has failed. The candidate continues, unless its client was closed."""
+        try:
+            yield
+        except (Closed, Forked):
+            raise
+        except KeysteadError as error:
+            _log.logger.warning("campaigning again for %s: %s", self._what, error)
+            self._pause_secs = min(2 * self._pause_secs, _MAX_PAUSE_SECS)
+
+    @contextlib.contextmanager
+    def _term(self, leadership: Any) -> Iterator[None]:
+        """Surrounds the function. The end of the leadership's own block reports a loss."""
+        self._leadership, self._pause_secs = leadership, _MIN_PAUSE_SECS
+        try:
+            with _background.logging_failure(f"the function for {self._what} raised an exception; resigning"):
+                try:
+                    yield
+                except LockLost:
+                    if leadership.held:
+                        raise
+        finally:
+            self._leadership = None
+
+
+class Candidate(CandidateVerbs, Blocking):
+    __doc__ = CandidateVerbs.__doc__
+
+    def _start(self) -> None:
+        self._closed, self._stop = threading.Event(), threading.Event()
+        self._calls = Interruptible()
+        self._forks = _native.forks()
+        self._thread = _background.on_thread(_NAME, self._campaign, missed=f"the candidate for {self._what}")
+
+    def close(self) -> None:
+        """Stops the function, waits until it has returned, and leaves the election. Closing it again does nothing."""
+        if self._forks != _native.forks():
+            return
+        self._closed.set()
+        self._stop.set()
+        self._calls.interrupt()
+        if self._thread is not threading.current_thread():
+            self._thread.join()
+
+    def _campaign(self) -> None:
+        while not self._closed.is_set() and self._forks == _native.forks():
+            with self._round(), self._elected(self._calls.wait(self._request())) as leadership:
+                self._lead(leadership)
+            self._closed.wait(self._pause_secs)
+
+    def _lead(self, leadership: Any) -> None:
+        # `close` writes `_closed` and then reads `_stop`, so one of the two threads sees what the other wrote.
+        stop = self._stop = threading.Event()
+        if not self._closed.is_set():
+            leadership.on_lost(lambda _: stop.set())
+            with self._term(leadership):
+                self._function(leadership, stop)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.close()
+
+
+class AsyncCandidate(CandidateVerbs, OnLoop):
+    __doc__ = CandidateVerbs.__doc__
+
+    def _start(self) -> None:
+        self._closed = False
+        self._task = _background.in_task(_NAME, self._campaign)
+
+    @awaited
+    async def close(self) -> None:
+        """Cancels the function, waits until it has ended, and leaves the election. Closing it again does nothing."""
+        if not self._closed:
+            self._closed = True
+            self._task.cancel()
+        if self._task is not asyncio.current_task():
+            await asyncio.wait([self._task])
+
+    @awaited
+    async def _campaign(self) -> None:
+        while True:
+            with self._round():
+                async with await self._taking(self._request(), self._elected) as leadership:
+                    with self._term(leadership):
+                        await self._function(leadership)
+            # The function may have caught its cancellation.
+            if self._task.cancelling():
+                return
+            await asyncio.sleep(self._pause_secs)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        await self.close()
