@@ -12,6 +12,7 @@ from servers import ETCD, Member
 
 import keystead
 
+collect_ignore = [] if os.environ.get("KEYSTEAD_TEST_LONG") else ["test_frameworks.py"]
 # Whether all runs of each test function passed.
 ran = {}
 _numbers = itertools.count()
