@@ -20,6 +20,7 @@ import { decodeProcess } from "./process.js";
  * @property {Bytes} name
  * @property {Process} process
  * @property {number} everySecs
+ * @property {number | undefined} tickSecs
  * @property {"running" | "succeeded" | "failed" | "died"} state
  * @property {{ exitCode: number, tookSecs: number, output: string } | undefined} result
  */
@@ -63,7 +64,8 @@ async function readJob({ key, value }, prefix, signal) {
   const record = parseObject(value);
   const [process, everySecs, alive] = [decodeProcess(record), record?.number("every_secs"), record?.int64("alive")];
   if (!process || everySecs === undefined || alive === undefined) return undefined;
-  const job = { key, name: key.slice(prefix.length), process, everySecs };
+  const tickSecs = record?.object("ticks")?.number("last");
+  const job = { key, name: key.slice(prefix.length), process, everySecs, tickSecs };
   const ending = record?.object("result");
   if (!ending) return { ...job, state: (await readLease(alive, signal)) ? "running" : "died", result: undefined };
   const result = {

@@ -38,8 +38,8 @@ export function jobsView({ readable }) {
 }
 
 /** @param {Job} job */
-function card({ key, name, process, everySecs, state, result }) {
-  const dueSecs = process.sinceSecs + everySecs;
+function card({ key, name, process, everySecs, tickSecs, state, result }) {
+  const dueSecs = (tickSecs ?? process.sinceSecs) + everySecs;
   const outcome = {
     running: badge("accent", "Running"),
     succeeded: badge("good", "Succeeded"),
