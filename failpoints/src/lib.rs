@@ -119,11 +119,13 @@ pub enum Failpoint {
     PromoteHalfLoaded,
     /// A recorder reports no lag although objects that a restore needs have vanished.
     TrustVanishedBackup,
+    /// A member that requires authentication serves once the user root exists, although authentication is still off.
+    ServeBeforeAuth,
 }
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 52] = [
+    pub const ALL: [Failpoint; 53] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -176,6 +178,7 @@ impl Failpoint {
         Failpoint::ForgetLostSource,
         Failpoint::PromoteHalfLoaded,
         Failpoint::TrustVanishedBackup,
+        Failpoint::ServeBeforeAuth,
     ];
 
     /// The value of the environment variable that enables it.
@@ -233,6 +236,7 @@ impl Failpoint {
             Failpoint::ForgetLostSource => "forget_lost_source",
             Failpoint::PromoteHalfLoaded => "promote_half_loaded",
             Failpoint::TrustVanishedBackup => "trust_vanished_backup",
+            Failpoint::ServeBeforeAuth => "serve_before_auth",
         }
     }
 }

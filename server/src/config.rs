@@ -63,6 +63,8 @@ pub struct Config {
     pub self_signed: Vec<SelfSigned>,
     /// Whether the common name in a client's certificate is the user of its calls without a token.
     pub users_from_certificates: bool,
+    /// Whether the member turns authentication on before it serves clients, and refuses to turn it off.
+    pub requires_auth: bool,
     /// The client URLs in the member list.
     pub advertise_client_urls: Vec<String>,
     /// The sorted peer URLs in the member list. The member's id is derived from them and the
@@ -76,6 +78,8 @@ pub struct Config {
     pub discovery: Option<Discovery>,
     /// Whether a new member joins a running cluster.
     pub joins: bool,
+    /// Whether the member, if it is a learner, asks for a vote as soon as it has caught up.
+    pub auto_promote: bool,
     /// Distinguishes clusters whose members have the same URLs.
     pub cluster_token: String,
     /// How often the leader compares the history of all members. None turns the check off.
@@ -127,6 +131,8 @@ pub struct Config {
     /// Follows the source, if the member is a standby. With it, a member without data serves none until it has copied
     /// those of the source.
     pub replicator: Option<Arc<dyn Replicator>>,
+    /// The PEM files with the certificates that the replicator sends or trusts. The member reports when they end.
+    pub replicator_certificates: Vec<PathBuf>,
     /// The settings of consensus and storage. The start replaces those that follow from the fields
     /// above or from the data directory, such as the paths, ids and certificates.
     pub consensus: raft::Config,
@@ -288,6 +294,7 @@ impl Default for Config {
             peer_local_ip: None,
             self_signed: Vec::new(),
             users_from_certificates: false,
+            requires_auth: false,
             listen_client_http: Vec::new(),
             listen_metrics: Vec::new(),
             advertise_client_urls: vec![DEFAULT_CLIENT_URL.into()],
@@ -295,6 +302,7 @@ impl Default for Config {
             initial_cluster: bootstrap.initial_cluster,
             discovery: bootstrap.discovery,
             joins: bootstrap.joins,
+            auto_promote: false,
             cluster_token: bootstrap.cluster_token,
             corrupt_check_interval: None,
             compact_hash_check_interval: None,
@@ -321,6 +329,7 @@ impl Default for Config {
             warn_after: WarnAfter::default(),
             bcrypt_cost: DEFAULT_BCRYPT_COST,
             replicator: None,
+            replicator_certificates: Vec::new(),
             consensus: default_consensus(),
         }
     }

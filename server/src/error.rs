@@ -45,6 +45,11 @@ impl GrpcStatus {
         Code::Unknown,
         "auth: token signing attempted with verify-only key",
     );
+    /// The member has `--require-auth`.
+    pub const AUTH_REQUIRED: Self = Self::of(
+        Code::FailedPrecondition,
+        "etcdserver: authentication stays on, because this member runs with --require-auth",
+    );
     /// The health service does not know the requested service.
     pub const UNKNOWN_HEALTH_SERVICE: Self = Self::of(Code::NotFound, "unknown service");
 

@@ -16,6 +16,7 @@ macro_rules! failpoint {
 
 pub mod auth;
 pub mod budget;
+mod certificates;
 mod cluster;
 mod compactor;
 pub mod config;

@@ -9,9 +9,10 @@ use super::value::Kind;
 use super::{config, value};
 
 /// Sets of other flags, which some flags need and others cannot be used with.
-const CONTEXTS: [&str; 9] = [
+const CONTEXTS: [&str; 10] = [
     "",
     "cert-file=a key-file=a peer-cert-file=a peer-key-file=a",
+    "cert-file=a key-file=a client-cert-auth=true",
     "cert-file=a key-file=a peer-cert-file=a peer-key-file=a peer-client-cert-file=a peer-client-key-file=a \
      client-cert-file=a client-key-file=a",
     "auto-tls=true peer-auto-tls=true discovery-srv=a.test auth-token=",

@@ -7,6 +7,7 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::path;
 
 use serde_json::{Map, Number, Value};
 
@@ -101,6 +102,9 @@ const SNAPSHOT_ENTRIES: (&str, &str) = (
     "experimental-snapshot-catchup-entries",
 );
 
+/// The one key that is no flag. With it, a folder with the file and its certificates works wherever it is copied.
+const PATHS_FROM_FILE: &str = "paths-from-this-file";
+
 /// Reads the file.
 ///
 /// # Errors
@@ -120,6 +124,10 @@ pub fn read(path: &str) -> Result<Given, Refusal> {
             Refusal::Invalid(format!("{path}: {sentence}"))
         }
     })?;
+    if given.has_paths_from_file {
+        let file = path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
+        given.resolve_paths(file.parent().unwrap_or(&file));
+    }
     given.file = Some(path.to_owned());
     Ok(given)
 }
@@ -154,6 +162,11 @@ fn take_all(given: &mut Given, options: Map<String, Value>) -> Result<(), Refusa
         let name = key.to_lowercase();
         match keys_of(&name) {
             Some(keys) => take_object(given, &key, keys, value)?,
+            None if name == PATHS_FROM_FILE => {
+                let switch = value.as_bool();
+                given.has_paths_from_file =
+                    switch.ok_or_else(|| unfit(&key, &value, "true or false"))?;
+            }
             None if name == SNAPSHOT_ENTRIES.0 => take(given, &key, SNAPSHOT_ENTRIES.1, &value)?,
             None => take(given, &key, &name, &value)?,
         }

@@ -2,6 +2,7 @@
 //! configuration file fill it, and the files in `flags/` read it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use crate::serve::flag::{Effect, Table};
 use crate::serve::value::{self, Kind};
@@ -19,6 +20,8 @@ pub struct Given {
     pub warnings: Vec<String>,
     /// The configuration file, if all values come from one.
     pub file: Option<String>,
+    /// Whether that file asks that relative paths count from its folder.
+    pub has_paths_from_file: bool,
     /// Print the version instead of starting a member.
     pub version: bool,
 }
@@ -66,6 +69,7 @@ impl Given {
             written: BTreeMap::new(),
             warnings: Vec::new(),
             file: None,
+            has_paths_from_file: false,
             version: false,
         }
     }
@@ -108,6 +112,18 @@ impl Given {
             }
         }
         Ok(true)
+    }
+
+    /// Makes the relative paths of certificates, keys and directories count from `folder`.
+    pub fn resolve_paths(&mut self, folder: &Path) {
+        const ENDINGS: [&str; 5] = ["-file", "-dir", "-cacert", "-cert", "-key"];
+        let flags = self.values.iter_mut();
+        let paths = flags.filter(|(name, _)| ENDINGS.iter().any(|ending| name.ends_with(ending)));
+        for value in paths.flat_map(|(_, values)| values) {
+            if !value.text.is_empty() {
+                value.text = folder.join(&value.text).to_string_lossy().into_owned();
+            }
+        }
     }
 
     /// Returns the last value of a flag, if it is set.

@@ -32,6 +32,8 @@ pub struct Greeting {
     encryption: Vec<Encryption>,
     /// The options with which a client connects over TLS.
     tls_options: String,
+    /// Whether every client needs a user's certificate, as in a cluster of `keystead init`.
+    needs_profile: bool,
     page: Page,
     /// Whether the log has warnings only, because no flag configures it.
     pub quiets_log: bool,
@@ -50,7 +52,9 @@ enum Page {
 impl Page {
     fn of(config: &Config) -> Page {
         let needs_certificate = config.client_tls.as_ref().is_some_and(needs_certificate);
-        if !config.serves_ui() {
+        if config.requires_auth {
+            Page::ByCommand
+        } else if !config.serves_ui() {
             Page::Off
         } else if needs_certificate || !config.listen_client_http.is_empty() {
             Page::ByCommand
@@ -82,6 +86,7 @@ impl Greeting {
                 .as_ref()
                 .map_or_else(String::new, |tls| tls_options(config, tls)),
             page: Page::of(config),
+            needs_profile: config.requires_auth,
             quiets_log: LOG_FLAGS.iter().all(|flag| given.get(flag).is_none()),
         })
     }
@@ -137,6 +142,9 @@ impl Greeting {
 
     /// The beginning of a command that works as it is printed, except for the names of a user's certificate.
     fn command(&self, addresses: &[ListenAddress]) -> String {
+        if self.needs_profile {
+            return "keystead --profile YOUR_PROFILE".to_owned();
+        }
         let mut options = String::new();
         if let (Some(address), Some(encryption)) = (addresses.first(), self.encryption.first()) {
             let endpoint = reachable(address);

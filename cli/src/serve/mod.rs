@@ -83,9 +83,12 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
         "keystead"
     };
     let mut config = config::build(given, suffix)?;
-    let replicator = flags::standby::source(given)?
-        .map(SourceReplicator::new)
-        .transpose();
+    let source = flags::standby::source(given)?;
+    if let Some(tls) = source.as_ref().map(|source| source.tls.clone()) {
+        let own = tls.identity.map(|identity| identity.certificate);
+        config.replicator_certificates = own.into_iter().chain(tls.ca).collect();
+    }
+    let replicator = source.map(SourceReplicator::new).transpose();
     let replicator = replicator.map_err(|error| format!("--standby-of: {error}"))?;
     let replicator = replicator.map(Arc::new);
     config.replicator = replicator.clone().map(|replicator| replicator as _);

@@ -8,6 +8,7 @@ mod jwt;
 mod keys;
 mod password;
 mod peer_port;
+pub(crate) mod required;
 mod simple;
 mod tokens;
 

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use super::header::Headers;
 use crate::auth::{Caller, Passwords, Tokens};
 use crate::budget::Budget;
+use crate::certificates::Certificates;
 use crate::config::Config;
 use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
@@ -59,6 +60,8 @@ pub struct LocalMember {
     pub(crate) traces: Option<Traces>,
     /// Checks the passwords of clients that ask for a token.
     pub(crate) passwords: Passwords,
+    /// The certificates in use.
+    pub(crate) certificates: Certificates,
     /// Whether the member has caught up with the cluster at least once since it started.
     pub(crate) was_current: AtomicBool,
     /// Whether the member has a replicator and may still be without data.

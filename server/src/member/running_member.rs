@@ -25,8 +25,10 @@ use super::apply_observer::ApplyObserver;
 use super::header::Headers;
 use super::local_member::LocalMember;
 use super::open_files;
-use crate::auth::{Passwords, PeerPort, Tokens};
+use crate::auth::{self, Passwords, PeerPort, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
+use crate::certificates::Certificates;
+use crate::cluster::auto_promotion;
 use crate::cluster::change_queue;
 use crate::cluster::change_queue::QueuedChange;
 use crate::cluster::member_attributes;
@@ -113,6 +115,9 @@ pub enum StartError {
     /// The cluster did not accept the member's name and addresses.
     #[error("the member could not publish its name and addresses: {0}")]
     Publish(Refusal),
+    /// The member requires authentication, and the cluster did not turn it on.
+    #[error("--require-auth: the member could not turn authentication on: {0}")]
+    RequiredAuth(Refusal),
     /// A certificate, key or revocation list could not be used.
     #[error("TLS for {0}: {1}")]
     Tls(&'static str, io::Error),
@@ -149,6 +154,11 @@ impl RunningMember {
         }
         let client_tls = client_handshakes(&config)?;
         let peer_tls = peer_tls(&config)?;
+        let certificates = Certificates::new(
+            client_tls.as_ref(),
+            peer_tls.as_ref(),
+            &config.replicator_certificates,
+        );
         let clients = listen(&config, &config.listen_client, "listen-client-urls")?;
         let http = listen(
             &config,
@@ -223,6 +233,7 @@ impl RunningMember {
         let (stop, stopping) = watch::channel(false);
         let member = Arc::new(LocalMember {
             passwords: Passwords::new(config.bcrypt_cost),
+            certificates,
             awaits_source: AtomicBool::new(config.replicator.is_some()),
             interruptions,
             metrics,
@@ -246,7 +257,7 @@ impl RunningMember {
             let mut was_removed = was_removed.clone();
             tokio::select! {
                 Ok(_) = was_removed.wait_for(|removed| *removed) => Err(StartError::Removed),
-                published = member_attributes::publish(&member) => published.map_err(StartError::Publish),
+                prepared = prepare_cluster(&member) => prepared,
                 // If the sender is gone, the start can no longer be interrupted.
                 Ok(_) = interrupted.wait_for(|stop| *stop) => Err(StartError::Interrupted),
             }
@@ -313,6 +324,14 @@ impl Removal {
     }
 }
 
+/// Proposes what the cluster must have applied before this member serves clients.
+async fn prepare_cluster(member: &LocalMember) -> Result<(), StartError> {
+    let published = member_attributes::publish(member).await;
+    published.map_err(StartError::Publish)?;
+    let secured = auth::required::turn_on(member).await;
+    secured.map_err(StartError::RequiredAuth)
+}
+
 /// Fits the configuration and the allocator to the memory that the member may use.
 fn plan_memory(config: &mut Config) -> Budget {
     let memory_bytes = keystead_platform::memory_bytes();
@@ -377,6 +396,8 @@ fn start_background(
         lease::checkpoint(lessor, checkpoints).boxed(),
         member_changes::apply_queued(member.clone(), queued_changes).boxed(),
         sweep(member.tokens.clone()).boxed(),
+        auto_promotion::run(member.clone()).boxed(),
+        member.certificates.clone().warn_in_time().boxed(),
         compactor::run(member.clone()).boxed(),
         async move { corruption::run(&member).await }.boxed(),
     ];

@@ -6,6 +6,7 @@
 
 mod call_meter;
 mod calls;
+mod certificates;
 mod changes;
 mod disks;
 mod health;

@@ -3,7 +3,8 @@
 use keystead_metrics::Families;
 
 use super::{
-    calls, changes, disks, health, lease, memory, network, process, queues, server, standby, store,
+    calls, certificates, changes, disks, health, lease, memory, network, process, queues, server,
+    standby, store,
 };
 use crate::member::local_member::LocalMember;
 
@@ -22,6 +23,7 @@ pub fn render(member: &LocalMember) -> String {
     store::collect(member, &calls, &mut families);
     lease::collect(member.metrics.lessor.metrics(), &mut families);
     network::collect(member, &mut families);
+    certificates::collect(&member.certificates.in_use(), &mut families);
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
     memory::collect(&member.budget, &mut families);

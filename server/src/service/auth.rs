@@ -54,6 +54,9 @@ impl Auth {
         metadata: &Metadata,
         request: AuthDisableRequest,
     ) -> Result<AuthDisableResponse, GrpcStatus> {
+        if self.member.config.requires_auth {
+            return Err(GrpcStatus::AUTH_REQUIRED);
+        }
         let header = self
             .change(metadata, RecordKind::AuthDisable, &request)
             .await?;

@@ -8,6 +8,7 @@ mod lease;
 mod lock;
 mod maintenance;
 mod port;
+mod required_auth;
 mod standby;
 mod start;
 mod watch;

@@ -8,13 +8,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::server::NoServerSessionStorage;
-use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
 use crate::reload::Reload;
 use crate::revocation::{self, Revoked};
 use crate::roots::{self, Roots};
 use crate::settings::{Settings, unusable};
+use crate::validity::Validity;
 use crate::verifier::Verifier;
 use crate::x509::Certificate;
 use crate::{files, peer_address};
@@ -28,7 +29,7 @@ pub struct Acceptor {
     provider: Arc<CryptoProvider>,
     alpn: Vec<Vec<u8>>,
     // Each is read by itself, so that an unusable file does not hold back changes of the others.
-    identity: Reload<SingleCertAndKey>,
+    identity: Reload<CertifiedKey>,
     /// None if clients need no certificate.
     roots: Option<Reload<Roots>>,
     revoked: Option<Reload<Revoked>>,
@@ -73,6 +74,15 @@ impl Acceptor {
         // Refuse unusable protocols now, not at the first handshake.
         acceptor.configure()?;
         Ok(acceptor)
+    }
+
+    /// The certificates that the next handshake sends or trusts, except for the system's authorities.
+    pub fn certificates(&self) -> Vec<Validity> {
+        let mut all = Validity::of_identity(&self.settings.identity, &self.identity);
+        if let (Some(file), Some(roots)) = (&self.settings.trusted_ca, &self.roots) {
+            all.extend(Validity::of_roots(file, roots));
+        }
+        all
     }
 
     /// Performs the handshake with a client. `address` is None for a Unix socket.
@@ -120,7 +130,8 @@ impl Acceptor {
             Some(_) => builder.with_client_cert_verifier(verifier.clone()),
             None => builder.with_no_client_auth(),
         };
-        let mut config = builder.with_cert_resolver(self.identity.get());
+        let identity = SingleCertAndKey::from(self.identity.get());
+        let mut config = builder.with_cert_resolver(Arc::new(identity));
         config.alpn_protocols.clone_from(&self.alpn);
         // A resumed session would skip the check against a newer revocation list.
         config.session_storage = Arc::new(NoServerSessionStorage {});

@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::client_stream::ClientStream;
 use crate::files;
@@ -20,6 +20,7 @@ use crate::reload::Reload;
 use crate::revocation::{self, Revoked};
 use crate::roots::{self, Roots};
 use crate::settings::{Allowed, Settings, unusable};
+use crate::validity::Validity;
 use crate::verifier::Verifier;
 
 /// The settings for outgoing connections.
@@ -78,7 +79,7 @@ pub struct Connector(Arc<Shared>);
 
 struct Shared {
     settings: ConnectorSettings,
-    identity: Option<Reload<SingleCertAndKey>>,
+    identity: Option<Reload<CertifiedKey>>,
     /// None if all servers are trusted.
     roots: Option<Reload<Roots>>,
     revoked: Option<Reload<Revoked>>,
@@ -108,6 +109,19 @@ impl Connector {
         // Refuse unusable protocols now, not at the first handshake.
         shared.configure()?;
         Ok(Self(Arc::new(shared)))
+    }
+
+    /// The certificates that the next handshake sends or trusts, except for the system's authorities.
+    pub fn certificates(&self) -> Vec<Validity> {
+        let shared = &self.0;
+        let mut all = Vec::new();
+        if let (Some(files), Some(identity)) = (&shared.settings.identity, &shared.identity) {
+            all.extend(Validity::of_identity(files, identity));
+        }
+        if let (Trust::File(file), Some(roots)) = (&shared.settings.trust, &shared.roots) {
+            all.extend(Validity::of_roots(file, roots));
+        }
+        all
     }
 
     /// Performs the handshake with the server at `host`.
@@ -150,7 +164,9 @@ impl Shared {
             .with_custom_certificate_verifier(verifier.clone());
         let mut config = match &self.identity {
             None => builder.with_no_client_auth(),
-            Some(identity) => builder.with_client_cert_resolver(identity.get()),
+            Some(identity) => {
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.get())))
+            }
         };
         let alpn = settings.alpn.iter().map(|name| name.as_bytes().to_vec());
         config.alpn_protocols = alpn.collect();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tokio_rustls::rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
-use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
+use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey};
 
 use crate::pem;
 use crate::reload::Reload;
@@ -35,7 +35,7 @@ pub(crate) fn certificates(path: &Path, labels: &[&str]) -> io::Result<Vec<Vec<u
 }
 
 /// Reads a certificate and its key, and checks that they belong together.
-pub(crate) fn key_pair(pair: KeyPair) -> io::Result<Reload<SingleCertAndKey>> {
+pub(crate) fn key_pair(pair: KeyPair) -> io::Result<Reload<CertifiedKey>> {
     let files = vec![pair.certificate.clone(), pair.key.clone()];
     Reload::new(files, move || {
         let chain = certificates(&pair.certificate, &["CERTIFICATE"])?;
@@ -47,7 +47,7 @@ pub(crate) fn key_pair(pair: KeyPair) -> io::Result<Reload<SingleCertAndKey>> {
             return named(&pair.certificate, Err(mismatch));
         }
         let chain = chain.into_iter().map(Into::into).collect();
-        Ok(CertifiedKey::new(chain, key).into())
+        Ok(CertifiedKey::new(chain, key))
     })
 }
 

@@ -74,6 +74,11 @@ impl Handshakes {
         })
     }
 
+    /// The acceptor with which the threads work.
+    pub fn acceptor(&self) -> Arc<Acceptor> {
+        self.acceptor.clone()
+    }
+
     /// Performs the handshake with a client. If `may_be_plain` is true, the client may also speak
     /// without TLS. Dropping the future cancels the handshake.
     ///

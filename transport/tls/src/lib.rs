@@ -24,6 +24,7 @@ mod reload;
 mod revocation;
 mod roots;
 mod settings;
+mod validity;
 mod verifier;
 mod x509;
 
@@ -36,3 +37,4 @@ pub use handshake_error::is_plain_text;
 pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket};
 pub use protocol::{CipherSuite, Protocols, Version};
 pub use settings::{Allowed, Settings};
+pub use validity::{Expiry, Validity};

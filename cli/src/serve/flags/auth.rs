@@ -12,7 +12,7 @@ use keystead_server::auth::{
 use keystead_server::config::DEFAULT_TOKEN_TTL;
 
 use crate::duration;
-use crate::serve::flag::{Flag, derived, flag};
+use crate::serve::flag::{Flag, derived, field, flag};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::value::{self, Kind};
 
@@ -22,6 +22,12 @@ const JWT_TTL: Duration = Duration::from_secs(300);
 const JWT_OPTIONS: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
 
 pub const FLAGS: &[Flag] = &[
+    field(
+        "require-auth",
+        |config| &mut config.requires_auth,
+        "Turns authentication on before the first client is served, and keeps it on. A missing user root is created \
+         without a password. Needs --client-cert-auth",
+    ),
     flag(
         "auth-token",
         Kind::Text,
@@ -48,6 +54,11 @@ pub const FLAGS: &[Flag] = &[
 /// # Errors
 /// An invalid value, or a key file that cannot be read or does not fit the algorithm.
 pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+    if config.requires_auth && !config.users_from_certificates {
+        let sentence = "--require-auth needs --cert-file, --key-file and --client-cert-auth: only a certificate can name \
+                        a user without a password";
+        return Err(sentence.to_owned().into());
+    }
     config.tokens = of(given)?;
     config.bcrypt_cost = bcrypt_cost(given)?;
     Ok(())

@@ -30,6 +30,11 @@ pub const FLAGS: &[Flag] = &[
         "Serves a page that shows the cluster under /ui/. Needs --enable-grpc-gateway",
     ),
     field(
+        "auto-promote",
+        |config| &mut config.auto_promote,
+        "If this member is a learner, it asks for a vote as soon as it has caught up",
+    ),
+    field(
         "shards",
         |config| &mut config.shards,
         "Number of network threads. 0 means one per CPU core",

@@ -22,7 +22,7 @@ pub(crate) struct Certificate {
     pub(crate) key: PublicKey,
     /// None before version 3.
     pub(super) extensions: Option<Extensions>,
-    validity: Validity,
+    pub(crate) validity: Validity,
     /// The part that the issuer has signed.
     pub(super) signed: Vec<u8>,
     pub(super) signature: Vec<u8>,
@@ -36,7 +36,7 @@ pub(crate) struct Name {
     /// Empty if there is none. As in Go, the last of several counts.
     pub(crate) common_name: String,
     /// The name in messages.
-    pub(super) shown: String,
+    pub(crate) shown: String,
 }
 
 impl Certificate {

@@ -1,0 +1,72 @@
+//! `--require-auth`: turns authentication on before the member serves its first client.
+//!
+//! It proposes the records that an operator's commands would. Several members may do so at once, and a start may end
+//! between two records, so each of them may have been applied already.
+
+use keystead_proto::authpb::UserAddOptions;
+use keystead_proto::etcdserverpb::{
+    AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserGrantRoleRequest,
+};
+use keystead_proto::internal::{RecordKind, Role};
+use keystead_state::Refusal;
+use prost::Message;
+
+use crate::member::local_member::LocalMember;
+
+/// The user and the role that authentication needs.
+const ROOT: &str = "root";
+
+/// Returns once authentication is on, if the member requires it. A standby keeps the users of its source.
+///
+/// # Errors
+/// The cluster refuses the change for a reason that does not pass.
+pub(crate) async fn turn_on(member: &LocalMember) -> Result<(), Refusal> {
+    let is_due = || {
+        member.config.requires_auth
+            && !member.reader.auth_enabled()
+            && member.role() == Role::Primary
+    };
+    for (kind, payload) in steps().iter().cycle() {
+        if !is_due() {
+            break;
+        }
+        match member.propose(*kind, payload.clone().into()).await {
+            Err(Refusal::UserExists) if failpoint!(ServeBeforeAuth) => break,
+            Ok(_) | Err(Refusal::UserExists | Refusal::RoleExists) => {}
+            // An earlier step was lost. The next round repeats it.
+            Err(Refusal::UserNotFound | Refusal::RootUserMissing | Refusal::RootRoleMissing) => {}
+            Err(
+                Refusal::Timeout
+                | Refusal::LeaderLost
+                | Refusal::ConnectionLost
+                | Refusal::NoLeader
+                | Refusal::LeaderChanged,
+            ) => {
+                tracing::warn!("no leader yet; authentication must be on before clients are served")
+            }
+            Err(refusal) if is_due() => return Err(refusal),
+            // Another member was faster.
+            Err(_) => {}
+        }
+    }
+    Ok(())
+}
+
+fn steps() -> [(RecordKind, Vec<u8>); 4] {
+    let user = AuthUserAddRequest {
+        name: ROOT.into(),
+        options: Some(UserAddOptions { no_password: true }),
+        ..AuthUserAddRequest::default()
+    };
+    let role = AuthRoleAddRequest { name: ROOT.into() };
+    let grant = AuthUserGrantRoleRequest {
+        user: ROOT.into(),
+        role: ROOT.into(),
+    };
+    [
+        (RecordKind::UserAdd, user.encode_to_vec()),
+        (RecordKind::RoleAdd, role.encode_to_vec()),
+        (RecordKind::UserGrantRole, grant.encode_to_vec()),
+        (RecordKind::AuthEnable, AuthEnableRequest {}.encode_to_vec()),
+    ]
+}
