@@ -70,6 +70,10 @@ impl Client {
     /// # Errors
     /// `InvalidArgument`: an endpoint is not valid, or there is none.
     pub fn lazy(options: ConnectOptions) -> Result<Client> {
+        if options.endpoints.is_empty() {
+            // `from_env` cannot report a profile that is unusable.
+            ConnectOptions::try_from_env()?;
+        }
         let channel = Channel::new(&options)?;
         Ok(Client {
             sessions: Arc::new(Sessions::new(channel.clone(), options.call)),

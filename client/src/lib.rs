@@ -255,6 +255,7 @@ mod namespace;
 mod options;
 mod platform;
 mod process;
+pub mod profile;
 mod recipes;
 mod registry;
 pub mod relay;

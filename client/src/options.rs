@@ -8,6 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::endpoints::split_endpoints;
+use crate::error::Result;
+use crate::profile::{self, Profile};
 use crate::telemetry::TelemetrySink;
 
 /// The options of a client. All fields except the endpoints have defaults that suit production.
@@ -96,14 +98,53 @@ impl ConnectOptions {
         }
     }
 
-    /// The default options with the settings of etcdctl's environment variables. `ETCDCTL_ENDPOINTS` holds endpoints
-    /// separated by commas; the default is `http://127.0.0.1:2379`. `ETCDCTL_CACERT`, `ETCDCTL_CERT` and `ETCDCTL_KEY`
-    /// are TLS files. `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true` disables the verification of server certificates.
-    /// `ETCDCTL_USER` is the user, or `user:password` when `ETCDCTL_PASSWORD` is not set.
+    /// The default options with the endpoints and certificates of a profile: a folder that `keystead init` or
+    /// `keystead cert user` wrote. The endpoints are read now, and the certificates for every new connection.
+    ///
+    /// ```no_run
+    /// # use keystead_client::{Client, ConnectOptions};
+    /// # async fn connect() -> keystead_client::Result<Client> {
+    /// Client::connect(ConnectOptions::from_profile("/etc/worker/keystead")?).await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// `InvalidArgument`: the folder cannot be read, or lacks a file.
+    pub fn from_profile(folder: impl AsRef<Path>) -> Result<ConnectOptions> {
+        let profile = Profile::read(folder.as_ref())?;
+        let identity = profile.identity;
+        Ok(ConnectOptions {
+            tls: Tls {
+                ca: profile.authority,
+                identity: identity.map(|(certificate, key)| Identity { certificate, key }),
+                ..Tls::default()
+            },
+            ..ConnectOptions::new(profile.endpoints)
+        })
+    }
+
+    /// The default options with the settings of environment variables. `KEYSTEAD_PROFILE` names
+    /// [a profile](ConnectOptions::from_profile), and etcdctl's variables replace its parts. `ETCDCTL_ENDPOINTS` holds
+    /// endpoints separated by commas; the default is `http://127.0.0.1:2379`. `ETCDCTL_CACERT`, `ETCDCTL_CERT` and
+    /// `ETCDCTL_KEY` are TLS files. `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true` disables the verification of server
+    /// certificates. `ETCDCTL_USER` is the user, or `user:password` when `ETCDCTL_PASSWORD` is not set.
+    ///
+    /// If the profile cannot be used, the options have no endpoints, and creating a client fails with the reason.
     pub fn from_env() -> ConnectOptions {
+        ConnectOptions::try_from_env().unwrap_or_else(|_| ConnectOptions::new(Vec::<String>::new()))
+    }
+
+    /// Like [`ConnectOptions::from_env`], but fails at once.
+    ///
+    /// # Errors
+    /// See [`ConnectOptions::from_profile`].
+    pub fn try_from_env() -> Result<ConnectOptions> {
         let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let endpoints = set("ETCDCTL_ENDPOINTS");
-        let endpoints = endpoints.as_deref().unwrap_or(LOCAL_MEMBER);
+        let base = match std::env::var_os(profile::VARIABLE).filter(|it| !it.is_empty()) {
+            Some(folder) => ConnectOptions::from_profile(folder)?,
+            None => ConnectOptions::default(),
+        };
+        let endpoints = set("ETCDCTL_ENDPOINTS").map_or(base.endpoints, |text| vec![text]);
         let credentials = set("ETCDCTL_USER").map(|user| match set("ETCDCTL_PASSWORD") {
             Some(password) => Credentials::new(user, password),
             None => {
@@ -116,17 +157,17 @@ impl ConnectOptions {
             certificate: certificate.into(),
             key: key.into(),
         });
-        ConnectOptions {
+        Ok(ConnectOptions {
             tls: Tls {
-                ca: set("ETCDCTL_CACERT").map(PathBuf::from),
-                identity,
+                ca: set("ETCDCTL_CACERT").map(PathBuf::from).or(base.tls.ca),
+                identity: identity.or(base.tls.identity),
                 server_name: None,
                 dangerously_skip_verify: set("ETCDCTL_INSECURE_SKIP_TLS_VERIFY")
                     .is_some_and(|word| is_true(&word)),
             },
             credentials,
-            ..ConnectOptions::new([endpoints])
-        }
+            ..ConnectOptions::new(endpoints)
+        })
     }
 }
 

@@ -61,7 +61,11 @@ class Stage:
     def start(self, name: str, *words: list[str]) -> subprocess.Popen[bytes]:
         """Starts the command that the lists of words make up. It is killed at the end."""
         # The user's own variables may be meant for another cluster.
-        env = {key: value for key, value in os.environ.items() if not key.startswith(("ETCD_", "ETCDCTL_"))}
+        env = {
+            key: value
+            for key, value in os.environ.items()
+            if not key.startswith(("ETCD_", "ETCDCTL_", "KEYSTEAD_PROFILE"))
+        }
         env["ETCDCTL_ENDPOINTS"] = ",".join(self.endpoints)
         command = [word for part in words for word in part]
         with (self.directory / f"{name}.log").open("w") as log:

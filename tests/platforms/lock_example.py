@@ -20,7 +20,9 @@ TIMEOUT_SECS = 900
 
 
 def main(folder: Path, platform: str) -> None:
-    for name in [name for name in os.environ if name.startswith(("ETCD_", "ETCDCTL_", "KEYSTEAD_BIN"))]:
+    for name in [
+        name for name in os.environ if name.startswith(("ETCD_", "ETCDCTL_", "KEYSTEAD_PROFILE", "KEYSTEAD_BIN"))
+    ]:
         del os.environ[name]
     pip = [sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check"]
     run(*pip, "--no-index", "--find-links", folder, "--target", "site", "keystead", "keystead-server")

@@ -858,7 +858,7 @@ typedef struct ks_connect_options {
    */
   size_t size;
   /**
-   * Takes what is not given here from the `ETCDCTL_*` variables, as etcdctl does.
+   * Takes what is not given here from `KEYSTEAD_PROFILE` and the `ETCDCTL_*` variables.
    */
   bool from_env;
   /**
@@ -921,6 +921,10 @@ typedef struct ks_connect_options {
    * Connects with the first call instead of at once.
    */
   bool lazy;
+  /**
+   * A folder with endpoints and certificates, for what is not given here. With it, no variable is read.
+   */
+  const char *profile;
 } ks_connect_options;
 
 /**

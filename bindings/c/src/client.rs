@@ -23,7 +23,7 @@ answers_with_handle!(facade::Client => ks_client);
 pub struct ks_connect_options {
     /// `sizeof(ks_connect_options)`.
     pub size: usize,
-    /// Takes what is not given here from the `ETCDCTL_*` variables, as etcdctl does.
+    /// Takes what is not given here from `KEYSTEAD_PROFILE` and the `ETCDCTL_*` variables.
     pub from_env: flag,
     /// The user, with `password`.
     pub user: *const c_char,
@@ -55,6 +55,8 @@ pub struct ks_connect_options {
     pub nameservers_len: usize,
     /// Connects with the first call instead of at once.
     pub lazy: flag,
+    /// A folder with endpoints and certificates, for what is not given here. With it, no variable is read.
+    pub profile: *const c_char,
 }
 
 // SAFETY: it begins with its size, and has only numbers, flags and pointers.
@@ -93,6 +95,7 @@ unsafe fn connect(endpoints: Option<Vec<String>>, given: &ks_connect_options) ->
         Ok(Connect {
             from_env: given.from_env.is_set() || endpoints.is_none(),
             endpoints,
+            profile: path(given.profile)?,
             user: optional_text(given.user)?,
             password: optional_text(given.password)?,
             ca: path(given.ca)?,

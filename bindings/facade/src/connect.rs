@@ -18,8 +18,10 @@ use crate::refused::Refused;
 pub struct Connect {
     /// Without it, a member on this machine.
     pub endpoints: Option<Vec<String>>,
-    /// Takes what is missing here from the variables that etcdctl reads.
+    /// Takes what is missing here from `KEYSTEAD_PROFILE` and the variables that etcdctl reads.
     pub from_env: bool,
+    /// A folder with endpoints and certificates, for what is missing here. With it, no variable is read.
+    pub profile: Option<PathBuf>,
     pub user: Option<String>,
     pub password: Option<String>,
     pub ca: Option<PathBuf>,
@@ -42,7 +44,7 @@ impl Connect {
     /// # Errors
     /// An option is wrong, or one of a pair is missing.
     pub fn options(self) -> Result<ConnectOptions, Refused> {
-        let mut options = known(self.endpoints, self.from_env)?;
+        let mut options = known(self.endpoints, self.profile, self.from_env)?;
         options.credentials = match (self.user, self.password) {
             (Some(user), Some(password)) => Some(Credentials::new(user, password)),
             (None, None) => options.credentials,
@@ -103,16 +105,22 @@ pub(crate) fn identity(
     }
 }
 
-fn known(endpoints: Option<Vec<String>>, from_env: bool) -> Result<ConnectOptions, Refused> {
-    let options = match (endpoints, from_env) {
-        (Some(endpoints), false) => ConnectOptions::new(endpoints),
-        (None, true) => ConnectOptions::from_env(),
-        (Some(endpoints), true) => ConnectOptions {
-            endpoints: ConnectOptions::new(endpoints).endpoints,
-            ..ConnectOptions::from_env()
-        },
-        (None, false) => ConnectOptions::default(),
+fn known(
+    endpoints: Option<Vec<String>>,
+    profile: Option<PathBuf>,
+    from_env: bool,
+) -> Result<ConnectOptions, Refused> {
+    let options = match &profile {
+        Some(folder) => ConnectOptions::from_profile(folder),
+        None if from_env => ConnectOptions::try_from_env(),
+        None => Ok(ConnectOptions::default()),
     };
+    let mut options = options.map_err(|error| Refused::Value(error.message))?;
+    let given = endpoints.map(|endpoints| ConnectOptions::new(endpoints).endpoints);
+    // C++ and Kotlin have only an empty list to leave the endpoints to a profile.
+    if let Some(given) = given.filter(|given| !given.is_empty() || profile.is_none()) {
+        options.endpoints = given;
+    }
     if options.endpoints.is_empty() {
         return Err(Refused::Value("a client needs an endpoint".into()));
     }

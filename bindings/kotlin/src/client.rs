@@ -56,6 +56,7 @@ fn open(args: &mut Arguments<'_>) -> Result<Method> {
         dial_timeout: args.limit()?,
         sync_interval: args.limit()?,
         nameservers: args.list(Arguments::text)?,
+        profile: args.optional(Arguments::text)?.map(Into::into),
     };
     // It connects with its first call, so this does no I/O.
     let client = Client::open(connect.options()?, false).wait(None, || false)?;

@@ -26,7 +26,7 @@ impl Client {
     /// Creates a client. The call returns it.
     #[staticmethod]
     #[pyo3(signature = (endpoints, *, user, password, ca, cert, key, server_name, insecure_skip_verify, namespace, deadline,
-        requires_leader, dial_timeout, sync_interval, nameservers, from_env, lazy))]
+        requires_leader, dial_timeout, sync_interval, nameservers, profile, from_env, lazy))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -47,12 +47,14 @@ impl Client {
         dial_timeout: Option<Length>,
         sync_interval: Option<Length>,
         nameservers: Option<Vec<String>>,
+        profile: Option<PathBuf>,
         from_env: bool,
         lazy: bool,
     ) -> PyResult<Call> {
         let connect = Connect {
             endpoints,
             from_env,
+            profile,
             user,
             password,
             ca,

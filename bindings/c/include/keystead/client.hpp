@@ -18,7 +18,7 @@ namespace keystead {
 class Client;
 
 struct ConnectOptions {
-    /// Takes what is not given here from the `ETCDCTL_*` variables, as etcdctl does.
+    /// Takes what is not given here from `KEYSTEAD_PROFILE` and the `ETCDCTL_*` variables.
     bool from_env = false;
     std::string user{};
     std::string password{};
@@ -46,6 +46,8 @@ struct ConnectOptions {
     std::vector<std::string> nameservers{};
     /// Connects with the first call instead of at once.
     bool lazy = false;
+    /// A folder with endpoints and certificates, for what is not given here. With it, no variable is read.
+    std::string profile{};
 };
 
 /// How calls behave. What is not set stays as it is.
@@ -78,6 +80,7 @@ inline ks_call* connect(const std::string& endpoints, const ConnectOptions& opti
     raw.nameservers = nameservers.data();
     raw.nameservers_len = nameservers.size();
     raw.lazy = options.lazy;
+    raw.profile = optional_text(options.profile);
     return ks_connect(options.from_env ? optional_text(endpoints) : endpoints.c_str(), &raw);
 }
 

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import json
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from os import PathLike
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
 
@@ -476,6 +477,7 @@ class Client(ClientVerbs, Blocking):
         dial_timeout: Length | None = None,
         sync_interval: Length | None = None,
         nameservers: Sequence[str] | None = None,
+        profile: str | PathLike[str] | None = None,
         from_env: bool = False,
         lazy: bool = False,
     ) -> None:
@@ -486,8 +488,9 @@ class Client(ClientVerbs, Blocking):
         files, which are read again for every new connection. `namespace` is prepended to every key. `deadline` (10 s)
         limits a call, including its retries. `requires_leader` (true) makes members without a leader refuse calls.
         `dial_timeout` (2 s) limits the connection attempt to one endpoint. `sync_interval` is how often the client
-        reads new endpoints from the members. With `from_env=True` the variables of etcdctl, such as ETCDCTL_ENDPOINTS,
-        supply the options that are not given here.
+        reads new endpoints from the members. `profile` is a folder with endpoints and certificates, which supplies the
+        options that are not given here. Without it and with `from_env=True`, KEYSTEAD_PROFILE and the variables of
+        etcdctl, such as ETCDCTL_ENDPOINTS, supply them.
 
         Raises `Unavailable` if no endpoint answered, `InvalidArgument` if an endpoint is not a valid URL.
         """
@@ -506,6 +509,7 @@ class Client(ClientVerbs, Blocking):
             dial_timeout=dial_timeout,
             sync_interval=sync_interval,
             nameservers=nameservers,
+            profile=profile,
             from_env=from_env,
             lazy=lazy,
         )
@@ -620,6 +624,7 @@ class AsyncClient(ClientVerbs, OnLoop):
         dial_timeout: Length | None = None,
         sync_interval: Length | None = None,
         nameservers: Sequence[str] | None = None,
+        profile: str | PathLike[str] | None = None,
         from_env: bool = False,
     ) -> None:
         """Takes the options of `Client`. Connects when it is entered as a context manager, otherwise with its first
@@ -640,6 +645,7 @@ class AsyncClient(ClientVerbs, OnLoop):
             dial_timeout=dial_timeout,
             sync_interval=sync_interval,
             nameservers=nameservers,
+            profile=profile,
             from_env=from_env,
             lazy=True,
         )

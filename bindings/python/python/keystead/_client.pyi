@@ -1,6 +1,7 @@
 # bindings/generate writes this file from the annotations in _client.py.
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+from os import PathLike
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
 
@@ -178,6 +179,7 @@ class Client:
         dial_timeout: Length | None = None,
         sync_interval: Length | None = None,
         nameservers: Sequence[str] | None = None,
+        profile: str | PathLike[str] | None = None,
         from_env: bool = False,
         lazy: bool = False,
     ) -> None: ...
@@ -364,6 +366,7 @@ class AsyncClient:
         dial_timeout: Length | None = None,
         sync_interval: Length | None = None,
         nameservers: Sequence[str] | None = None,
+        profile: str | PathLike[str] | None = None,
         from_env: bool = False,
     ) -> None: ...
     def update(

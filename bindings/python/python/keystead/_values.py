@@ -6,6 +6,7 @@ import json
 import os
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
+from os import PathLike
 from typing import Any, NamedTuple, Protocol, TypeAlias, TypedDict
 
 from . import _native
@@ -37,6 +38,7 @@ class ConnectOptions(TypedDict, total=False):
     dial_timeout: Length | None
     sync_interval: Length | None
     nameservers: Sequence[str] | None
+    profile: str | PathLike[str] | None
     from_env: bool
 
 

@@ -6,8 +6,11 @@ import kotlin.time.Duration
 
 /** The options of a new client. What is null has the client's default, or the value of the `ETCDCTL_*` variable with [fromEnv]. */
 public open class ClientOptions internal constructor() {
-    /** Takes what is missing here, endpoints included, from the variables that etcdctl reads. */
+    /** Takes what is missing here, endpoints included, from `KEYSTEAD_PROFILE` and the variables that etcdctl reads. */
     public var fromEnv: Boolean = false
+
+    /** A folder with endpoints and certificates, for what is missing here. With it, no variable is read. */
+    public var profile: Path? = null
 
     /** The user's name. Needs a [password]. */
     public var user: String? = null
@@ -64,4 +67,5 @@ public open class ClientOptions internal constructor() {
         .optional(dialTimeout) { duration(it) }
         .limit(syncInterval)
         .texts(nameservers)
+        .optional(profile) { text(it.toString()) }
 }

@@ -1,0 +1,140 @@
+//! Profiles: folders with the endpoints of a cluster and the certificate of one user. `keystead init` and
+//! `keystead cert user` write them, and only this file reads them.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{self, Path, PathBuf};
+
+use crate::endpoints::split_endpoints;
+use crate::error::{Error, Result};
+
+/// The environment variable that names a profile.
+pub const VARIABLE: &str = "KEYSTEAD_PROFILE";
+/// The file with the endpoints, one on each line. `#` begins a comment.
+pub const ENDPOINTS: &str = "endpoints";
+/// The file with the authorities of the members' certificates.
+pub const AUTHORITY: &str = "ca.crt";
+/// The file with the user's certificate.
+pub const CERTIFICATE: &str = "client.crt";
+/// The file with the key of that certificate.
+pub const KEY: &str = "client.key";
+
+/// The largest file that [`read_text`] takes, as for a member's configuration.
+const MAX_TEXT_BYTES: usize = 256 << 10;
+
+/// The contents of a profile. Its paths are absolute, because a program may change its directory before it reconnects.
+pub(crate) struct Profile {
+    pub(crate) endpoints: Vec<String>,
+    pub(crate) authority: Option<PathBuf>,
+    /// The certificate and its key.
+    pub(crate) identity: Option<(PathBuf, PathBuf)>,
+}
+
+impl Profile {
+    pub(crate) fn read(folder: &Path) -> Result<Profile> {
+        let unusable = |why: &dyn Display| {
+            Error::invalid(format!(
+                "cannot use the profile {}: {why}",
+                folder.display()
+            ))
+        };
+        let folder = path::absolute(folder).map_err(|error| unusable(&error))?;
+        let text = read_text(&folder.join(ENDPOINTS)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => unusable(&format!(
+                "it is not a folder with a file `{ENDPOINTS}`, such as the folder `admin` of `keystead init`"
+            )),
+            _ => unusable(&format!("{ENDPOINTS}: {error}")),
+        })?;
+        // A link without a target counts, so that it causes an error and not a connection without the file.
+        let present = |name| Some(folder.join(name)).filter(|it| it.symlink_metadata().is_ok());
+        let identity = match (present(CERTIFICATE), present(KEY)) {
+            (Some(certificate), Some(key)) => Some((certificate, key)),
+            (None, None) => None,
+            (Some(_), None) => return Err(unusable(&format!("it lacks {KEY}"))),
+            (None, Some(_)) => return Err(unusable(&format!("it lacks {CERTIFICATE}"))),
+        };
+        let authority = present(AUTHORITY);
+        let endpoints = endpoints(&text, authority.is_some() || identity.is_some());
+        if endpoints.is_empty() {
+            return Err(unusable(&format!("its file `{ENDPOINTS}` names none")));
+        }
+        Ok(Profile {
+            endpoints,
+            authority,
+            identity,
+        })
+    }
+}
+
+/// Beside TLS files, an endpoint without a scheme means https.
+fn endpoints(text: &str, has_tls_files: bool) -> Vec<String> {
+    let lines = text.lines().filter_map(|line| line.split('#').next());
+    let with_scheme = |endpoint: String| {
+        let is_bare = !endpoint.contains("://") && !endpoint.starts_with("unix:");
+        match is_bare && has_tls_files {
+            true => format!("https://{endpoint}"),
+            false => endpoint,
+        }
+    };
+    lines.flat_map(split_endpoints).map(with_scheme).collect()
+}
+
+/// Reads a small file that people edit: UTF-8, or UTF-16 with a byte order mark.
+///
+/// # Errors
+/// The file cannot be read, is too large or is not text.
+pub fn read_text(file: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let mut limited = File::open(file)?.take(MAX_TEXT_BYTES as u64 + 1);
+    if limited.read_to_end(&mut bytes)? > MAX_TEXT_BYTES {
+        let limit = MAX_TEXT_BYTES >> 10;
+        return Err(io::Error::other(format!("it is larger than {limit} KiB")));
+    }
+    let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (units, rest) = bytes.as_chunks();
+        let units = Vec::from_iter(units.iter().copied().map(unit));
+        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+    };
+    let text = match &bytes[..] {
+        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
+    };
+    text.ok_or_else(|| io::Error::other("it is neither UTF-8 nor UTF-16"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn read(files: &[(&str, &[u8])]) -> Result<Vec<String>> {
+        let folder = tempfile::tempdir().expect("a directory");
+        for (name, contents) in files {
+            fs::write(folder.path().join(name), contents).expect("written");
+        }
+        Profile::read(folder.path()).map(|profile| profile.endpoints)
+    }
+
+    #[test]
+    fn endpoints_are_read_however_an_editor_saved_them() {
+        let text = "\u{feff}# Zürich\r\na:1 # first\r\n\r\nhttp://b:1, c:1";
+        let utf_16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        for saved in [text.as_bytes(), &utf_16] {
+            let plain = read(&[(ENDPOINTS, saved)]).expect("a profile");
+            assert_eq!(plain, ["a:1", "http://b:1", "c:1"]);
+            let secure = read(&[(ENDPOINTS, saved), (AUTHORITY, b"")]).expect("a profile");
+            assert_eq!(secure, ["https://a:1", "http://b:1", "https://c:1"]);
+        }
+    }
+
+    #[test]
+    fn an_incomplete_profile_is_refused_with_what_it_lacks() {
+        let refusal = |files: &[(&str, &[u8])]| read(files).expect_err("incomplete").message;
+        assert!(refusal(&[]).contains("not a folder with a file `endpoints`"));
+        assert!(refusal(&[(ENDPOINTS, b"# none")]).contains("names none"));
+        assert!(refusal(&[(ENDPOINTS, b"a:1"), (CERTIFICATE, b"")]).contains("lacks client.key"));
+    }
+}
