@@ -193,6 +193,15 @@ impl From<Error> for CommandError {
     }
 }
 
+impl From<keystead_setup::Error> for CommandError {
+    fn from(error: keystead_setup::Error) -> CommandError {
+        match error {
+            keystead_setup::Error::Cluster(error) => error.into(),
+            error => CommandError::new(Exit::Error, error.to_string()),
+        }
+    }
+}
+
 impl From<io::Error> for CommandError {
     fn from(error: io::Error) -> CommandError {
         // The reader of the output has closed it, as `head` does. Print no error.

@@ -12,6 +12,7 @@ use crate::commands::alarm::Alarm;
 use crate::commands::auth::Auth;
 use crate::commands::backup::Backup;
 use crate::commands::block_on;
+use crate::commands::cert::Cert;
 use crate::commands::check::Check;
 use crate::commands::compaction::Compaction;
 use crate::commands::completion::Completion;
@@ -23,6 +24,7 @@ use crate::commands::elect::Elect;
 use crate::commands::endpoint::Endpoint;
 use crate::commands::get::Get;
 use crate::commands::hashkv::Hashkv;
+use crate::commands::init::Init;
 use crate::commands::lease::Lease;
 use crate::commands::lock::Lock;
 use crate::commands::make_mirror::MakeMirror;
@@ -79,6 +81,9 @@ enum Command {
     Resolve(ResolveCommand),
     Services(Services),
     Dns(Dns),
+    Init(Init),
+    #[command(subcommand)]
+    Cert(Cert),
     #[command(subcommand)]
     Member(MemberCommand),
     Endpoint(Endpoint),
@@ -130,7 +135,11 @@ pub fn definition(program: &'static str) -> clap::Command {
 pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
     let read = definition(program)
         .try_get_matches_from(&args)
-        .and_then(|matches| CommandLine::from_arg_matches(&matches));
+        .and_then(|matches| {
+            let mut line = CommandLine::from_arg_matches(&matches)?;
+            line.globals.note_sources(&matches);
+            Ok(line)
+        });
     let CommandLine { globals, command } = match read {
         Ok(read) => read,
         Err(error) if expand_help(&mut args, &error) => return run(program, args),
@@ -141,8 +150,9 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
         Command::Completion(completion) => return print(&completion.script(definition(program))),
         _ => {}
     }
-    // Endpoints found through DNS are not added here, because the error already names them.
-    let endpoints = if globals.discovery_srv.is_empty() {
+    // Endpoints from DNS or a profile are not added here, because the error already names them.
+    let has_own_profile = matches!(command, Command::Cert(_));
+    let endpoints = if globals.discovery_srv.is_empty() && !has_own_profile {
         globals.endpoints.clone()
     } else {
         Vec::new()
@@ -158,6 +168,8 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
     let command = match command {
         Command::Snapshot(snapshot) => return snapshot.run(program, globals).await,
         Command::Backup(backup) => return backup.run(program, globals).await,
+        Command::Init(init) => return init.run(&Printer::new(&globals.write_out, globals.hex)?),
+        Command::Cert(cert) => return cert.run(globals).await,
         Command::Defrag(defrag) => return defrag.run(globals).await,
         Command::Hashkv(hashkv) => {
             return hashkv
@@ -197,6 +209,8 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         // These have already run.
         Command::Snapshot(_)
         | Command::Backup(_)
+        | Command::Init(_)
+        | Command::Cert(_)
         | Command::Defrag(_)
         | Command::Hashkv(_)
         | Command::Version

@@ -28,8 +28,10 @@ pub struct Context {
     pub client: Client,
     /// The options of that client.
     pub options: ConnectOptions,
-    /// The endpoints as given by the user or by DNS.
+    /// The endpoints as given by the user, by a profile or by DNS.
     pub endpoints: Vec<String>,
+    /// Whether they are a profile's, so that the user has chosen no member.
+    pub has_profile_endpoints: bool,
     /// Prints results in the chosen format.
     pub printer: Printer,
     /// The time limit of a command.
@@ -55,17 +57,26 @@ impl Context {
         }
         let timeout = globals.command_timeout.unwrap_or(TIMEOUT);
         let printer = Printer::new(&globals.write_out, globals.hex)?;
-        let endpoints = endpoints(&globals).await?;
-        let encrypted =
-            !globals.insecure_transport || globals.cacert.is_some() || globals.cert.is_some();
+        let mut endpoints = endpoints(&globals).await?;
+        let mut files = tls(
+            globals.cacert.as_deref(),
+            globals.cert.as_deref(),
+            globals.key.as_deref(),
+        )?;
+        let has_profile_endpoints = globals.profile.is_some() && endpoints.is_empty();
+        if let Some(folder) = &globals.profile {
+            let profile = ConnectOptions::from_profile(folder)?;
+            files.ca = files.ca.or(profile.tls.ca);
+            files.identity = files.identity.or(profile.tls.identity);
+            if has_profile_endpoints {
+                endpoints = profile.endpoints;
+            }
+        }
+        let encrypted = !globals.insecure_transport || files != Tls::default();
         let options = ConnectOptions {
             tls: Tls {
                 dangerously_skip_verify: globals.insecure_skip_tls_verify,
-                ..tls(
-                    globals.cacert.as_deref(),
-                    globals.cert.as_deref(),
-                    globals.key.as_deref(),
-                )?
+                ..files
             },
             credentials: credentials(
                 globals.user.as_deref(),
@@ -89,6 +100,7 @@ impl Context {
             client,
             options,
             endpoints,
+            has_profile_endpoints,
             printer,
             timeout,
             explicit_timeout: globals.command_timeout,

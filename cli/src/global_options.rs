@@ -1,6 +1,10 @@
 //! The global options, which every command accepts.
 
-use clap::Args;
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
 
 use crate::duration;
 
@@ -8,6 +12,9 @@ use crate::duration;
 #[derive(Args)]
 #[command(next_help_heading = "Global options")]
 pub struct GlobalOptions {
+    /// Folder with endpoints and certificates, from `keystead init` or `keystead cert user`. Its variable is KEYSTEAD_PROFILE
+    #[arg(long, global = true, value_name = "FOLDER", value_hint = clap::ValueHint::DirPath)]
+    pub profile: Option<PathBuf>,
     /// Endpoints of the cluster, separated by commas
     #[arg(
         long,
@@ -105,4 +112,60 @@ pub struct GlobalOptions {
     /// Print the client's log to stderr
     #[arg(long, global = true)]
     pub debug: bool,
+    /// Where the options of `CONNECTION` came from, by their ids.
+    #[arg(skip)]
+    sources: HashMap<&'static str, ValueSource>,
+}
+
+/// The ids of the options that say where to connect, and as which user.
+const CONNECTION: [&str; 7] = [
+    "endpoints",
+    "discovery_srv",
+    "insecure_skip_tls_verify",
+    "cacert",
+    "cert",
+    "key",
+    "user",
+];
+
+impl GlobalOptions {
+    /// Notes where the values came from, which decides what a profile replaces.
+    pub fn note_sources(&mut self, matches: &ArgMatches) {
+        let sources = CONNECTION
+            .into_iter()
+            .filter_map(|id| Some((id, matches.value_source(id)?)));
+        self.sources = sources.collect();
+        if let Some(source) = matches.value_source("profile") {
+            self.yield_to_profile(source);
+        }
+    }
+
+    /// Uses this profile, as if `--profile` named it.
+    pub fn choose_profile(&mut self, folder: PathBuf) {
+        self.profile = Some(folder);
+        self.yield_to_profile(ValueSource::CommandLine);
+    }
+
+    /// Forgets the endpoints and credentials from weaker sources than the profile's. So `--profile` is not mixed with the
+    /// variables for another cluster.
+    fn yield_to_profile(&mut self, profile: ValueSource) {
+        let is_weaker = |id| self.sources.get(id).is_none_or(|source| *source < profile);
+        if is_weaker("endpoints") {
+            self.endpoints.clear();
+        }
+        if is_weaker("discovery_srv") {
+            self.discovery_srv.clear();
+        }
+        if is_weaker("insecure_skip_tls_verify") {
+            self.insecure_skip_tls_verify = false;
+        }
+        for (id, value) in [
+            ("cacert", &mut self.cacert),
+            ("cert", &mut self.cert),
+            ("key", &mut self.key),
+            ("user", &mut self.user),
+        ] {
+            value.take_if(|_| is_weaker(id));
+        }
+    }
 }

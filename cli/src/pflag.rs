@@ -26,7 +26,10 @@ pub fn with_pflag_rules(command: clap::Command) -> clap::Command {
                 return arg;
             }
             let name = arg.get_id().as_str().to_ascii_uppercase();
-            let variable = format!("ETCDCTL_{name}");
+            let variable = match name.as_str() {
+                "PROFILE" => keystead_client::profile::VARIABLE.to_owned(),
+                _ => format!("ETCDCTL_{name}"),
+            };
             let set = std::env::var_os(&variable).is_some_and(|value| !value.is_empty());
             arg.env(
                 set.then_some(variable)

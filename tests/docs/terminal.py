@@ -8,6 +8,7 @@ import signal
 import subprocess
 import threading
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 # Far above the longest wait of a page, which is a lease of ten seconds.
@@ -24,17 +25,20 @@ WARNING = re.compile(r"\d{4}-\d\d-\d\dT\S+\s+WARN .*\n")
 class Terminal:
     """Compares word by word, because shells differ in the blanks and empty lines around their messages.
 
-    `shown_as` maps texts of this run, such as a port, to those that the page shows in their place.
+    `shown_as` maps texts of this run, such as a port, to those that the page shows in their place. `entrance` are the
+    words that run the shell on another host.
     """
 
-    def __init__(self, directory: Path, environment: dict[str, str], shown_as: dict[str, str]) -> None:
+    def __init__(
+        self, directory: Path, environment: dict[str, str], shown_as: dict[str, str], entrance: Sequence[str] = ()
+    ) -> None:
         self._shown_as = shown_as
         self._output = b""
         self._expected: list[str] = []
         self._descriptor, device = os.openpty()
         # A script's background jobs ignore Ctrl-C, and the shell would inherit that from tests/run.
         self._shell = subprocess.Popen(
-            ["env", "--default-signal", "setsid", "--ctty", "bash", "--norc", "--noediting", "-i"],
+            [*entrance, "env", "--default-signal", "setsid", "--ctty", "bash", "--norc", "--noediting", "-i"],
             stdin=device,
             stdout=device,
             stderr=device,

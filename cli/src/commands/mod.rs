@@ -4,6 +4,7 @@
 pub mod alarm;
 pub mod auth;
 pub mod backup;
+pub mod cert;
 pub mod check;
 pub mod compaction;
 pub mod completion;
@@ -15,6 +16,7 @@ pub mod elect;
 pub mod endpoint;
 pub mod get;
 pub mod hashkv;
+pub mod init;
 pub mod lease;
 pub mod lock;
 pub mod make_mirror;

@@ -119,12 +119,15 @@ async fn save(args: &[String], context: Context) -> Result<()> {
             "snapshot save expects one argument <filename>",
         ));
     };
-    let [_] = &context.endpoints[..] else {
+    if context.has_profile_endpoints {
+        // A linearizable read leaves the client connected to a member that is current.
+        context.client.members().await?;
+    } else if context.endpoints.len() != 1 {
         let given = context.endpoints.join(" ");
         let message =
             format!("snapshot must be requested to one selected node, not multiple [{given}]");
         return Err(CommandError::new(Exit::Interrupted, message));
-    };
+    }
     let bar = bytes_bar();
     let client = context
         .client

@@ -14,6 +14,7 @@ use keystead_proto::replication::{
 };
 use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
+use keystead_server::tls::Validity;
 
 /// A result, with the arguments that its text repeats.
 pub enum Answer<'a> {
@@ -120,6 +121,8 @@ pub enum Answer<'a> {
     FileStatus(&'a FileStatus),
     /// The result of `backup list` and `backup verify`.
     Backup(&'a Listing),
+    /// The result of `cert list`.
+    Certificates(&'a [Validity]),
     /// The result of `hashkv`.
     FileHash(&'a HashKv),
     /// The result of `downgrade`.

@@ -185,6 +185,7 @@ pub(super) fn write(
         | Answer::Downgrade { .. }
         | Answer::Locks(_)
         | Answer::Backup(_)
+        | Answer::Certificates(_)
         | Answer::Jobs(_)
         | Answer::Endpoints(_)
         | Answer::Standby(_)

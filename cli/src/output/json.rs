@@ -127,6 +127,7 @@ pub(super) fn write(
         ]),
         Answer::Locks(locks) => coordination::locks_json(locks, printer.hex),
         Answer::Backup(listing) => backup::json(listing),
+        Answer::Certificates(all) => super::certificates::json(all),
         Answer::Jobs(jobs) => coordination::jobs_json(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
         Answer::Service(service) => registry::entries_json(service),

@@ -6,6 +6,7 @@
 
 pub mod answer;
 mod backup;
+mod certificates;
 pub mod coordination;
 mod fields;
 mod json;

@@ -88,6 +88,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         )?,
         Answer::Locks(locks) => lines(out, &coordination::lock_rows(locks, printer.hex))?,
         Answer::Backup(listing) => backup::lines(out, listing)?,
+        Answer::Certificates(all) => lines(out, &super::certificates::rows(all))?,
         Answer::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
         Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
         Answer::Service(service) => registry::entry_lines(out, service)?,

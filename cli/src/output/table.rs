@@ -26,6 +26,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::FileStatus(status) => member_tables::file_status(status),
         Answer::FileHash(hash) => member_tables::file_hash(hash),
         Answer::Backup(listing) => backup::rows(listing),
+        Answer::Certificates(all) => super::certificates::rows(all),
         Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),
         Answer::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoint_rows(endpoints),

@@ -1,25 +1,13 @@
-//! The recipe of docs/tls.md, and the warning for setups in which users can reach the peer port.
-
-use std::process::Stdio;
+//! The flags of docs/tls.md with the certificates of `keystead init`, and the warning for setups in which users can reach the peer port.
 
 use keystead_client::{Client, ConnectOptions, Identity, Tls};
-use keystead_tests::{Issued, Kind, Server, eventually, free_address, skip};
+use keystead_tests::{Issued, Kind, Server, eventually, free_address};
 use tokio::process::Command;
 
 use super::{Secured, TIMEOUT, client};
 
 const PAGE: &str = include_str!("../../../docs/tls.md");
 const WARNING: &str = "the peer port admits what the client port admits";
-
-/// Returns the commands of the page's block with this number.
-fn block(number: usize) -> String {
-    let block = PAGE.split("```console").nth(number + 1).expect("a block");
-    block
-        .split("```")
-        .next()
-        .expect("its end")
-        .replace("\n$ ", "\n")
-}
 
 /// A single member whose peer port uses TLS.
 fn member(flags: &[String]) -> Server {
@@ -36,45 +24,37 @@ fn member(flags: &[String]) -> Server {
 
 #[tokio::test]
 async fn the_recipe_admits_users_on_the_client_port_only() {
-    if Command::new("openssl")
-        .arg("version")
-        .output()
-        .await
-        .is_err()
-    {
-        return skip("openssl is missing");
-    }
     let directory = tempfile::tempdir().expect("a directory");
-    let mut shell = Command::new("bash");
-    shell
-        .args(["-ec", &block(0)])
-        .current_dir(directory.path())
-        .stdin(Stdio::null());
-    let made = shell.output().await.expect("bash runs");
+    let mut init = Command::new(keystead_tests::keystead());
+    init.args(["init", ".", "127.0.0.1"])
+        .current_dir(directory.path());
+    let made = init.output().await.expect("it runs");
     assert!(made.status.success(), "{made:?}");
     let file = |name: &str| directory.path().join(name).display().to_string();
-    let command = block(1).replace("$1", "1").replace(['\\', ';'], " ");
+    let command = PAGE
+        .split("```")
+        .nth(1)
+        .expect("a block")
+        .replace('\\', " ");
     let words = command
         .split_whitespace()
         .skip_while(|word| *word != "--cert-file");
-    let flags = words
-        .take_while(|word| *word != "}")
-        .map(|word| match word.contains('.') {
-            true => file(word),
-            false => word.to_owned(),
-        });
+    let flags = words.map(|word| match word.contains('.') {
+        true => file(&format!("m1/{word}")),
+        false => word.to_owned(),
+    });
     let server = member(&flags.collect::<Vec<_>>());
-    let (certificate, key) = (file("worker.crt"), file("worker.key"));
-    let worker = Issued { certificate, key };
-    let user = client(&server, &file("ca.crt"), Some(&worker)).with_deadline(TIMEOUT);
+    let (certificate, key) = (file("admin/client.crt"), file("admin/client.key"));
+    let admin = Issued { certificate, key };
+    let user = client(&server, &file("admin/ca.crt"), Some(&admin)).with_deadline(TIMEOUT);
     user.put("a", "b")
         .await
         .expect("the client port admits a user");
     assert!(!server.log().contains(WARNING));
 
     let identity = Identity {
-        certificate: worker.certificate.into(),
-        key: worker.key.into(),
+        certificate: admin.certificate.into(),
+        key: admin.key.into(),
     };
     let at_peer_port = Client::lazy(ConnectOptions {
         tls: Tls {
@@ -88,7 +68,7 @@ async fn the_recipe_admits_users_on_the_client_port_only() {
     let call = tokio::spawn(async move { at_peer_port.get("a").await });
     eventually("the peer port to refuse the user", async || {
         let refuses = |line: &str| {
-            ["on peer endpoint", "worker", "unknown authority"]
+            ["on peer endpoint", "root", "unknown authority"]
                 .iter()
                 .all(|it| line.contains(it))
         };

@@ -1,0 +1,264 @@
+"""docs/cluster.md works as it is printed, on hosts in network namespaces. So do the README's commands for a cluster.
+
+A `console` block is typed on the machine that its first line names. `scp` is a stand-in that copies between the home
+directories of the hosts.
+"""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from network import OWN_ADDRESS, Network
+from terminal import TIMEOUT_SECS, Terminal
+
+REPOSITORY = Path(__file__).parents[2]
+PAGE = (REPOSITORY / "docs/cluster.md").read_text()
+SECTIONS = {section.partition("\n")[0]: section for section in re.split(r"^#+ (?=[A-Z])", PAGE, flags=re.MULTILINE)}
+SCP = """#!/bin/bash
+target=${*: -1}
+exec cp "${@:1:$#-1}" "$HOSTS/${target%%:*}/${target#*:}"
+"""
+# Times and the cluster's id differ in every run.
+VARYING = re.compile(r"\d{4}-\d\d-\d\dT[\d:]+Z|(?<=Keystead clients )[0-9a-f]{8}")
+START = "keystead_certificate_start_timestamp_seconds"
+EXPIRY = "keystead_certificate_expiry_timestamp_seconds"
+
+
+class MaskingTerminal(Terminal):
+    """Takes any time and any id of a cluster for those that the page shows."""
+
+    def follow(self, line: str) -> None:
+        super().follow(VARYING.sub("*", line))
+
+    def _screen(self) -> str:
+        return VARYING.sub("*", super()._screen())
+
+
+class Site:
+    """The reader's machine and the hosts, each with a home directory."""
+
+    def __init__(self, root: Path, cleanup: contextlib.ExitStack) -> None:
+        self.network = Network(cleanup)
+        self._root = root
+        self._cleanup = cleanup
+        self._terminals: dict[str, Terminal] = {}
+        installed = Path(sys.executable).parent
+        (root / "keystead").symlink_to(Path(os.environ.get("KEYSTEAD_BIN", installed / "keystead")).resolve())
+        (root / "scp").write_text(SCP)
+        (root / "scp").chmod(0o755)
+        for address in (OWN_ADDRESS, "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"):
+            (root / address).mkdir()
+        self.home = root / OWN_ADDRESS
+        self._environment = {
+            "PATH": f"{root}:{installed}:{os.environ['PATH']}",
+            "HOSTS": str(root),
+            "LC_ALL": "C.UTF-8",
+            "PYTHONWARNINGS": "error",
+            "ETCDCTL_COMMAND_TIMEOUT": "60s",
+        }
+
+    def follow(self, part: str) -> None:
+        """Saves the programs of a part of the page, and types its commands."""
+        for language, text in re.findall(r"^```(\w*)\n(.*?)^```", part, re.DOTALL | re.MULTILINE):
+            name, *lines = text.removeprefix("# ").splitlines()
+            if language == "python":
+                (self.home / name).write_text(text)
+            elif name == "on 10.0.0.1, and likewise on the others":
+                for n in "123":
+                    self.type(f"on 10.0.0.{n}", *(line.replace("m1", f"m{n}") for line in lines))
+            else:
+                self.type(name, *lines)
+                if name == "on your machine":
+                    self._terminals[name].wait_for_prompt()
+
+    def type(self, name: str, *lines: str) -> None:
+        """Follows lines in the terminal with this name, and opens it if it is new."""
+        if name not in self._terminals:
+            address = name.removeprefix("on ") if name.startswith("on 10.") else OWN_ADDRESS
+            shown_as = {str(self.home): "/home/you"}
+            entrance = self.network.entrance(address)
+            self._terminals[name] = MaskingTerminal(self._root / address, self._environment, shown_as, entrance)
+            self._cleanup.callback(self._terminals[name].close)
+        for line in lines:
+            self._terminals[name].follow(line)
+
+    def run(self, script: str, address: str = OWN_ADDRESS) -> str:
+        """Runs a script outside of a terminal, and returns all that it prints, also if it fails."""
+        command = [*self.network.entrance(address), "bash", "-c", f"exec 2>&1; {script}"]
+        done = subprocess.run(
+            command,
+            cwd=self._root / address,
+            env=self._environment,
+            stdout=subprocess.PIPE,
+            text=True,
+            timeout=TIMEOUT_SECS,
+            check=False,
+        )
+        return done.stdout
+
+    def background(self, script: str, address: str = OWN_ADDRESS) -> None:
+        """Starts a program that runs until the test ends."""
+        command = [*self.network.entrance(address), "bash", "-c", f"exec {script}"]
+        program = self._cleanup.enter_context(
+            subprocess.Popen(command, cwd=self._root / address, env=self._environment)
+        )
+        self._cleanup.callback(program.kill)
+
+    def get(self, url: str, address: str = OWN_ADDRESS, body: bytes | None = None) -> str:
+        """Returns the answer to an HTTP request, or the error."""
+        fetch = f'import urllib.request as r; print(r.urlopen("{url}", {body!r}).read().decode())'
+        return self.run(f"python - <<'END'\n{fetch}\nEND", address)
+
+    def metric(self, name: str, address: str) -> dict[str, int]:
+        """Returns the series of a member's metric by their labels."""
+        metrics = self.get("http://127.0.0.1:2381/metrics", address)
+        return {labels: int(value) for labels, value in re.findall(rf"^{name}(\S.*) (\d+)$", metrics, re.MULTILINE)}
+
+    def voters(self) -> set[str]:
+        """Returns the names of the members that have a vote."""
+        listed = self.run("keystead --profile cluster/admin member list")
+        return set(re.findall(r"started, (\w+), .*, false$", listed, re.MULTILINE))
+
+
+def wait_until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT_SECS
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.2)
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with contextlib.ExitStack() as cleanup:
+        yield Site(tmp_path, cleanup)
+
+
+@pytest.fixture
+def single(site: Site) -> Site:
+    """A cluster of one member on the reader's machine."""
+    site.run("keystead init cluster localhost")
+    site.background("keystead serve --config-file cluster/m1/keystead.yaml 2> log")
+    assert site.voters() == {"m1"}
+    return site
+
+
+def test_the_page_has_the_commands_of_the_readme() -> None:
+    block = re.search(r"```sh\n(keystead init .*?)```", (REPOSITORY / "README.md").read_text(), re.DOTALL)
+    assert block
+    for line in block.group(1).splitlines():
+        assert f"\n$ {line.partition('#')[0].strip()}\n" in PAGE
+
+
+def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(site: Site) -> None:
+    site.follow(SECTIONS["Set up a secure cluster"])
+    site.follow(SECTIONS["Give a program its own user"])
+    hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+    wait_until(lambda: all(site.metric(START, host) for host in hosts))
+    before = {host: site.metric(START, host) for host in hosts}
+    # Certificates count whole seconds.
+    later = time.time() + 1
+    wait_until(lambda: time.time() > later)
+
+    site.follow(SECTIONS["Renew the certificates"])
+    for host in hosts:
+        after = site.metric(START, host)
+        assert len(after) == 4
+        assert all(after[labels] > start for labels, start in before[host].items())
+
+    site.network.unplug("10.0.0.3")
+    replacement, release = SECTIONS["Replace a dead member"].split("The program has held its lock")
+    site.follow(replacement)
+    wait_until(lambda: site.voters() == {"m1", "m2", "m4"})
+    # A write on a connection to the dead host would have an unknown outcome.
+    wait_until(lambda: not site.run("ss -H --tcp state established dst 10.0.0.3"))
+    site.follow(release)
+    assert "10.0.0.3" not in (site.home / "cluster/worker/endpoints").read_text()
+    site.network.unplug("10.0.0.1")
+    write = "keystead --profile cluster/worker --endpoints 10.0.0.4:2379 put app/key value"
+    wait_until(lambda: site.run(write) == "OK\n")
+
+
+def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single: Site) -> None:
+    for words, expected in [
+        ("auth disable", "this member runs with --require-auth"),
+        ("cert user cluster m1", "cluster/m1 exists already"),
+        ("cert user cluster ../up", "cannot be a name"),
+        ("cert user cluster app --role none", "there is no role none"),
+        ("cert user cluster/admin app", "is not a folder that `keystead init` wrote"),
+        ("cert member cluster localhost", "if it is dead, add `--replace m1`"),
+        ("cert member cluster localhost:3379 --replace m9", "there is no member m9"),
+        ("cert member cluster localhost:3379 --replace m1", "not enough started members"),
+        ("role get root", "Role root"),
+        # An interrupted `cert member` has added the learner, and has written no folder.
+        ("member add m2 --learner --peer-urls https://localhost:3380", "added as learner"),
+        ("cert member cluster localhost:3379", "Added the learner m2."),
+        ("cert member cluster localhost:4379", "the learner m2 is still joining"),
+        ("cert member cluster m2=localhost:4379 --replace m2", "Added the learner m2 in the place of m2."),
+    ]:
+        assert expected in single.run(f"keystead --profile cluster/admin {words}"), words
+    assert single.run("keystead --profile cluster/admin user list") == "root\n"
+    single.background("keystead serve --config-file cluster/m2/keystead.yaml 2> log2")
+    wait_until(lambda: single.voters() == {"m1", "m2"})
+    assert "Snapshot saved" in single.run("keystead --profile cluster/admin snapshot save copy.db")
+
+
+def test_a_profile_ranks_between_options_and_variables(single: Site) -> None:
+    single.run("keystead cert user cluster reader --read-prefix ''")
+    cli = "keystead put k v"
+    python = """python -c 'import keystead; keystead.Client(from_env=True).put("k", "v"); print("OK")'"""
+    reader = "ETCDCTL_CERT=cluster/reader/client.crt ETCDCTL_KEY=cluster/reader/client.key"
+    elsewhere = f"{reader} ETCDCTL_ENDPOINTS=localhost:1 ETCDCTL_USER=a:b KEYSTEAD_PROFILE=none"
+    for program, with_option in [
+        (cli, f"{cli} --profile cluster/admin"),
+        (python, python.replace("True", 'True, profile="cluster/admin"')),
+    ]:
+        assert single.run(f"KEYSTEAD_PROFILE=cluster/admin {program}") == "OK\n"
+        assert "permission denied" in single.run(f"KEYSTEAD_PROFILE=cluster/admin {reader} {program}")
+        assert single.run(f"{elsewhere} {with_option}") == "OK\n"
+        assert "cannot use the profile cluster:" in single.run(f"KEYSTEAD_PROFILE=cluster {program}")
+    assert single.run("keystead --profile cluster/reader get k") == "k\nv\n"
+    assert "Wrote cluster/other" in single.run(f"{elsewhere} keystead cert user cluster other")
+
+
+def test_keystead_ui_serves_the_page_with_a_profile(single: Site) -> None:
+    link = single.home / "link"
+    single.background("keystead ui --profile cluster/admin > link")
+    wait_until(lambda: link.exists() and link.read_text().endswith("\n"))
+    base = link.read_text().strip().removesuffix("/ui/")
+    assert '"root"' in single.get(f"{base}/ui/context.json")
+    member = json.loads(single.get(f"{base}/v3/cluster/member/list", body=b"{}"))["members"][0]
+    assert EXPIRY in single.get(f"{base}/members/{member['ID']}/metrics")
+
+
+def test_the_end_of_a_certificate_causes_a_warning_and_alerts(site: Site) -> None:
+    # Certificates begin five minutes in the past, so these are in the last third of their life.
+    site.run("keystead init cluster localhost && keystead cert renew cluster m1 --validity 1m && touch log")
+    site.background("keystead serve --config-file cluster/m1/keystead.yaml 2> log")
+    wait_until(lambda: (site.home / "log").read_text().count('"a certificate ') >= 2)
+    assert site.run("keystead cert list cluster").count(", expire") == 2
+    wait_until(lambda: site.metric(EXPIRY, OWN_ADDRESS))
+    if not shutil.which("promtool"):
+        pytest.skip("promtool is not installed")
+    # promtool's clock begins at 0.
+    now = int(time.time())
+    series = [
+        {"series": f"{name}{labels}", "values": f"{value - now}+0x9"}
+        for name in (START, EXPIRY)
+        for labels, value in site.metric(name, OWN_ADDRESS).items()
+    ]
+    soon, ends = ({"labels": f'{{alertname="KeysteadCertificate{it}"}}', "value": 2} for it in ("EndsSoon", "Ends"))
+    firing = {"expr": "count by (alertname) (ALERTS)", "eval_time": "3m", "exp_samples": [soon, ends]}
+    test = {
+        "rule_files": [str(REPOSITORY / "packaging/certificate-alerts.yml")],
+        "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [firing]}],
+    }
+    (site.home / "rules.json").write_text(json.dumps(test))
+    assert "SUCCESS" in (output := site.run("promtool test rules rules.json")), output

@@ -1,0 +1,97 @@
+//! Why a cluster's folder was not made or changed.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The error of all operations. The texts say what to do.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A file or folder cannot be read or written.
+    #[error("{}: {error}", path.display())]
+    File {
+        /// The file or folder.
+        path: PathBuf,
+        /// The system's error, or what is wrong with the contents.
+        error: io::Error,
+    },
+    /// A file of certificates cannot be read. The text names it.
+    #[error(transparent)]
+    Certificates(io::Error),
+    /// Something is in the place of a new folder.
+    #[error("{} exists already, and is not overwritten; choose another name", .0.display())]
+    Exists(PathBuf),
+    /// The folder has no authorities.
+    #[error("{} is not a folder that `keystead init` wrote: it lacks authority/ca.key", .0.display())]
+    NoCluster(PathBuf),
+    /// The folder has nothing to list or renew.
+    #[error("there is no certificate in {}", .0.display())]
+    NoCertificates(PathBuf),
+    /// Another authority has signed a certificate in the folder.
+    #[error("{} is not from this cluster's authority, and nothing was renewed; move its folder away", .0.display())]
+    Foreign(PathBuf),
+    /// The text cannot be the name of a member or a user.
+    #[error(
+        "{0:?} cannot be a name: use up to 64 letters, digits and `-_.@` that begin with a letter or digit, other than \
+         `admin`, `authority` and `removed`"
+    )]
+    Name(String),
+    /// The text is not a host.
+    #[error(
+        "{0:?} is not a host: give a name or an address, such as db1.example.com, 10.0.0.1 or m1=10.0.0.1:2379"
+    )]
+    Host(String),
+    /// Two members would have the same name.
+    #[error("two members would have the name {0}")]
+    SameName(String),
+    /// Two members would listen on the same port.
+    #[error(
+        "two members would share a port of {0}: each takes three in a row, so give one another, as in {0}:12379"
+    )]
+    SamePort(String),
+    /// Some members would be on the loopback interface, where the others cannot reach them.
+    #[error("members on other hosts cannot reach {0}: give its name or address in the network")]
+    Loopback(String),
+    /// The validity is too short or too long.
+    #[error("a certificate must be valid for at least a minute, and at most 3650d")]
+    Validity,
+    /// The member to replace is neither in the cluster nor in the folder.
+    #[error("there is no member {0}; `keystead member list` shows all")]
+    NoMember(String),
+    /// A member has the new one's peer URL.
+    #[error("the member {member} has the address {url}; if it is dead, add `--replace {member}`")]
+    AddressTaken {
+        /// Its name, or its id if it has none.
+        member: String,
+        /// The peer URL.
+        url: String,
+    },
+    /// Another learner has not been promoted yet.
+    #[error(
+        "the learner {0} is still joining; start it and wait for its vote, or add `--replace {0}`"
+    )]
+    OtherLearner(String),
+    /// A role to grant does not exist.
+    #[error("there is no role {0}; `keystead role add` creates it")]
+    NoRole(String),
+    /// The cluster refused a call, or did not answer.
+    #[error(transparent)]
+    Cluster(#[from] keystead_client::Error),
+    /// A key or a certificate could not be made.
+    #[error("cannot make a certificate: {0}")]
+    Signing(#[from] rcgen::Error),
+}
+
+impl Error {
+    pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> Error {
+        move |error| Error::File {
+            path: path.to_owned(),
+            error,
+        }
+    }
+
+    pub(crate) fn damaged(path: &Path, why: impl ToString) -> Error {
+        Error::at(path)(io::Error::other(why.to_string()))
+    }
+}
+
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;

@@ -1,0 +1,82 @@
+//! Writes folders and files so that a reader or a crash sees all of one or nothing.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use keystead_platform::{sync_all, sync_dir};
+use tempfile::Builder;
+
+use crate::error::{Error, Result};
+
+/// The names and the contents of a folder's files.
+pub(crate) type Contents = Vec<(&'static str, String)>;
+
+/// Creates a folder that only its owner may enter.
+pub(crate) fn create_folder(folder: &Path, contents: &Contents) -> Result<()> {
+    refuse_existing(folder)?;
+    let create = || {
+        let private = Permissions::from_mode(0o700);
+        let staged = Builder::new()
+            .permissions(private)
+            .tempdir_in(parent(folder))?;
+        for (name, text) in contents {
+            let path = staged.path().join(name);
+            fill(&File::create_new(&path)?, &path, text)?;
+        }
+        sync_dir(staged.path())?;
+        // This fails if a folder with files has appeared meanwhile.
+        fs::rename(staged.path(), folder)?;
+        sync_dir(parent(folder))
+    };
+    create().map_err(Error::at(folder))
+}
+
+/// Replaces a file in one step.
+pub(crate) fn replace(file: &Path, text: &str) -> Result<()> {
+    let replace = || {
+        let staged = Builder::new().tempfile_in(parent(file))?;
+        fill(staged.as_file(), file, text)?;
+        staged.persist(file)?;
+        sync_dir(parent(file))
+    };
+    replace().map_err(Error::at(file))
+}
+
+pub(crate) fn refuse_existing(path: &Path) -> Result<()> {
+    match path.symlink_metadata() {
+        Ok(_) => Err(Error::Exists(path.to_owned())),
+        Err(_) => Ok(()),
+    }
+}
+
+pub(crate) fn read(file: &Path) -> Result<String> {
+    keystead_client::profile::read_text(file).map_err(Error::at(file))
+}
+
+/// The entries of a folder in the order of their names, without hidden ones such as those that a crash left behind.
+pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
+    let found = fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let found = found.map_err(Error::at(folder))?.into_iter();
+    let shown = found.filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
+    let mut paths = Vec::from_iter(shown.map(|it| it.path()));
+    paths.sort();
+    Ok(paths)
+}
+
+fn fill(mut file: &File, name: &Path, text: &str) -> io::Result<()> {
+    let is_secret = name.extension().is_some_and(|it| it == "key");
+    file.set_permissions(Permissions::from_mode(if is_secret {
+        0o600
+    } else {
+        0o644
+    }))?;
+    file.write_all(text.as_bytes())?;
+    sync_all(file)
+}
+
+fn parent(path: &Path) -> &Path {
+    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
+}

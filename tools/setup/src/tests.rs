@@ -1,0 +1,148 @@
+//! Tests of the folder alone. `tests/docs/test_cluster.py` runs members from it.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use crate::configuration::{self, Configuration, InitialCluster};
+use crate::error::Result;
+use crate::{CONFIGURATION, ClusterFolder, DEFAULT_VALIDITY, Error, Host, certificates, files};
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+fn create(path: &Path, hosts: &str) -> Result<()> {
+    let hosts = hosts
+        .split(' ')
+        .map(str::parse)
+        .collect::<Result<Vec<Host>>>()?;
+    ClusterFolder::create(path, &hosts, DEFAULT_VALIDITY).map(drop)
+}
+
+fn cluster() -> TempDir {
+    let folder = tempfile::tempdir().expect("a directory");
+    create(folder.path(), "10.0.0.1 db2.example.com fd00::3").expect("a cluster");
+    folder
+}
+
+fn renew(folder: &TempDir, names: &[&str], validity: Option<Duration>) -> Result<Vec<PathBuf>> {
+    let names = Vec::from_iter(names.iter().map(ToString::to_string));
+    ClusterFolder::open(folder.path())?.renew(&names, validity)
+}
+
+fn contents(folder: &TempDir) -> BTreeMap<PathBuf, String> {
+    let entries = |path: &Path| files::entries(path).expect("a folder");
+    let all = entries(folder.path())
+        .into_iter()
+        .flat_map(|it| entries(&it));
+    all.map(|file| (file.clone(), files::read(&file).expect("text")))
+        .collect()
+}
+
+#[test]
+fn keys_are_private_and_each_is_in_one_folder_only() {
+    let all = contents(&cluster());
+    let keys = Vec::from_iter(all.iter().filter(|it| it.1.contains("PRIVATE KEY")));
+    assert_eq!(keys.len(), 2 + 1 + 3 * 2);
+    for (_, key) in keys {
+        assert_eq!(all.values().filter(|other| *other == key).count(), 1);
+    }
+    let folder = cluster();
+    for (path, mode) in [
+        ("authority", 0o700),
+        ("authority/ca.key", 0o600),
+        ("m1/peer.key", 0o600),
+    ] {
+        let found = fs::metadata(folder.path().join(path)).expect(path);
+        assert_eq!(found.permissions().mode() & 0o777, mode, "{path}");
+    }
+}
+
+#[test]
+fn nothing_is_overwritten_and_a_refusal_writes_nothing() {
+    let folder = cluster();
+    let before = contents(&folder);
+    assert!(matches!(create(folder.path(), "a"), Err(Error::Exists(_))));
+    let other = folder.path().join("other");
+    assert!(matches!(create(&other, "m2=a b"), Err(Error::SameName(_))));
+    assert!(matches!(
+        create(&other, "a A:2381"),
+        Err(Error::SamePort(_))
+    ));
+    assert!(matches!(
+        create(&other, "a localhost"),
+        Err(Error::Loopback(_))
+    ));
+    assert!(!other.exists());
+    assert_eq!(contents(&folder), before);
+}
+
+#[test]
+fn a_renewal_changes_every_certificate_and_no_other_file() {
+    let folder = cluster();
+    let before = contents(&folder);
+    assert_eq!(renew(&folder, &[], None).expect("renewed").len(), 4);
+    for (file, text) in contents(&folder) {
+        let is_certificate = file.extension().is_some_and(|it| it == "crt");
+        assert_eq!(before[&file] != text, is_certificate, "{file:?}");
+    }
+}
+
+#[test]
+fn a_certificate_keeps_its_validity_unless_another_is_given() {
+    let folder = cluster();
+    let days = |name: &str| {
+        let all = certificates(&folder.path().join(name)).expect("certificates");
+        let lives = all.iter().map(|it| it.end_secs.abs_diff(it.start_secs));
+        lives.min().expect("one") / DAY.as_secs()
+    };
+    renew(&folder, &["m2"], Some(7 * DAY)).expect("renewed");
+    renew(&folder, &[], None).expect("renewed");
+    assert_eq!([days("m1"), days("m2"), days("authority")], [365, 7, 3650]);
+    assert!(matches!(
+        renew(&folder, &["m9"], None),
+        Err(Error::NoCertificates(_))
+    ));
+    assert!(matches!(
+        renew(&folder, &[], Some(3651 * DAY)),
+        Err(Error::Validity)
+    ));
+}
+
+#[test]
+fn a_certificate_of_another_cluster_is_not_signed() {
+    let (folder, other) = (cluster(), cluster());
+    fs::rename(other.path().join("admin"), folder.path().join("stray")).expect("moved");
+    let before = contents(&folder);
+    assert!(matches!(renew(&folder, &[], None), Err(Error::Foreign(_))));
+    assert_eq!(contents(&folder), before);
+}
+
+#[test]
+fn a_new_member_gets_the_edited_settings_and_its_own_addresses() {
+    let folder = cluster();
+    let file = folder.path().join("m1").join(CONFIGURATION);
+    let edited = files::read(&file)
+        .expect("text")
+        .replace("name: 'm1'", "---\nname:\n  m1");
+    let edited =
+        format!("\u{feff}{edited}# für später\nquota-backend-bytes: 7").replace('\n', "\r\n");
+    fs::write(&file, edited).expect("written");
+    let cluster = InitialCluster {
+        members: Vec::new(),
+        is_running: true,
+        settings: Configuration::read(&folder.path().join("m1"))
+            .expect("YAML")
+            .settings,
+    };
+    let text = configuration::text("m4", &"10.0.0.4".parse().expect("a host"), &cluster);
+    assert!(
+        text.ends_with("# für später\nquota-backend-bytes: 7\n"),
+        "{text}"
+    );
+    assert!(!text.contains("m1") && !text.contains("10.0.0.1"), "{text}");
+    yaml_serde::from_str::<yaml_serde::Mapping>(&text).expect("one document without repeated keys");
+}
