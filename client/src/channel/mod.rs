@@ -56,7 +56,7 @@ use tls::Encryption;
 
 use crate::backoff::ATTEMPTS;
 use crate::classification::Classification;
-use crate::error::{Error, Result};
+use crate::error::{Error, Outcome, Result};
 use crate::options::{CallOptions, ConnectOptions};
 use crate::telemetry::{self, Call, Failed, Sink};
 
@@ -291,14 +291,17 @@ impl Channel {
             requires_leader: exchange.options.requires_leader,
             token: None,
         };
-        let attempts = self.authorized(head, effect, &request, last);
+        let mut login = Attempt::default();
+        let attempts = self.authorized(head, effect, &request, last, &mut login);
         let failure = match timeout_at(deadline, attempts).await {
             Ok(Ok(answer)) => match accept(answer) {
                 Ok(()) => return Ok(()),
                 Err(failure) => failure,
             },
             Ok(Err(failure)) => failure,
-            Err(_) => self.deadline_passed(last),
+            Err(_) => login
+                .refusal()
+                .unwrap_or_else(|| self.deadline_passed(last)),
         };
         Err(Error::new(failure, effect, last.endpoint()))
     }
@@ -335,8 +338,9 @@ impl Channel {
     ) -> Result<(RawStream, Origin), Failure> {
         self.start_tasks();
         let deadline = Instant::now() + options.deadline;
+        let mut login = Attempt::default();
         let opened = timeout_at(deadline, async {
-            let token = self.token().await?;
+            let token = self.token(&mut login).await?;
             let head = Head {
                 path,
                 requires_leader: options.requires_leader,
@@ -353,7 +357,8 @@ impl Channel {
             }
         });
         let opened = opened.await;
-        let (stream, connection, token) = opened.unwrap_or_else(|_| Err(self.timeout_failure()))?;
+        let (stream, connection, token) = opened
+            .unwrap_or_else(|_| Err(login.refusal().unwrap_or_else(|| self.timeout_failure())))?;
         let origin = Origin {
             balancer: self.balancer.clone(),
             connection,
@@ -379,10 +384,11 @@ impl Channel {
         effect: Effect,
         message: &Bytes,
         last: &mut Attempt,
+        login: &mut Attempt,
     ) -> Result<Bytes, Failure> {
         let mut renewals = 0;
         loop {
-            let token = self.token().await?;
+            let token = self.token(login).await?;
             head.token = self.token_header(token.as_ref());
             let failure = match self.attempts(&head, effect, message, last).await {
                 Ok(answer) => return Ok(answer),
@@ -406,8 +412,9 @@ impl Channel {
             .clone()
     }
 
-    /// The token to send, if the client has a user. The first call that needs a token requests it.
-    async fn token(&self) -> Result<Option<(Arc<Auth>, Token)>, Failure> {
+    /// The token to send, if the client has a user. The first call that needs a token requests it. While that lasts,
+    /// `login` has its attempts.
+    async fn token(&self, login: &mut Attempt) -> Result<Option<(Arc<Auth>, Token)>, Failure> {
         let Some(auth) = &self.auth else {
             return Ok(None);
         };
@@ -423,12 +430,17 @@ impl Channel {
         if let Some(token) = auth.token() {
             return Ok(with(token));
         }
-        let header = self.authenticate(auth).await?;
+        let header = self.authenticate(auth, login).await?;
+        *login = Attempt::default();
         Ok(with(auth.store(header)))
     }
 
     /// Exchanges user and password for a token. `None` when the server has authentication disabled.
-    async fn authenticate(&self, auth: &Auth) -> Result<Option<HeaderValue>, Failure> {
+    async fn authenticate(
+        &self,
+        auth: &Auth,
+        last: &mut Attempt,
+    ) -> Result<Option<HeaderValue>, Failure> {
         let request = AuthenticateRequest {
             name: auth.credentials.user.clone(),
             password: auth.credentials.password.clone(),
@@ -440,8 +452,7 @@ impl Channel {
         };
         let message = frame::encode(&request)?;
         let effect = rpc::AUTHENTICATE.effect;
-        let mut last = Attempt::default();
-        let answer = match self.attempts(&head, effect, &message, &mut last).await {
+        let answer = match self.attempts(&head, effect, &message, last).await {
             Ok(answer) => answer,
             Err(Failure::Status { message, .. }) if message.contains("is not enabled") => {
                 return Ok(None);
@@ -582,6 +593,14 @@ struct Attempt {
 }
 
 impl Attempt {
+    /// Why a member last refused a login that is still being tried, such as for the lack of a leader. A failure that
+    /// leaves an outcome open is not passed on, because the call behind the login was never sent.
+    fn refusal(&mut self) -> Option<Failure> {
+        self.failure.take_if(|failure| {
+            Classification::of(failure, Effect::WriteWithReads).outcome == Outcome::NotApplied
+        })
+    }
+
     /// The endpoint; empty when no connection was established.
     fn endpoint(&self) -> &str {
         self.connection
