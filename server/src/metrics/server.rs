@@ -87,6 +87,11 @@ fn identity(member: &LocalMember, families: &mut Families) {
             1.0,
         )],
     );
+    families.gauges(
+        "keystead_build_info",
+        "1 for the label 'version' with Keystead's own version.",
+        [([("version", env!("CARGO_PKG_VERSION").to_owned())], 1.0)],
+    );
     families.gauge(
         "keystead_cluster_format",
         "The format that the cluster uses. Releases that do not understand it cannot take part.",

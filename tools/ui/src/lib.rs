@@ -23,8 +23,9 @@ mod watch;
 use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Kind};
+use keystead_client::{Client, ConnectOptions, Error, Kind};
 use keystead_listener::accept;
 use keystead_metrics::SharedCounter;
 use tokio::net::TcpListener;
@@ -35,6 +36,9 @@ use routes::Routes;
 
 /// The most connections at a time. A browser opens six, and one more for each tab.
 const MAX_CONNECTIONS: usize = 256;
+
+/// How long the start waits for the first login.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What to serve, and where.
 pub struct Options {
@@ -51,7 +55,7 @@ pub struct Options {
 pub enum StartError {
     /// No endpoint could be reached, or the password is wrong.
     #[error(transparent)]
-    Cluster(#[from] keystead_client::Error),
+    Cluster(#[from] Error),
     /// The port is in use or not permitted.
     #[error("cannot listen on {0}: {1}")]
     Listen(SocketAddr, io::Error),
@@ -61,6 +65,7 @@ pub enum StartError {
 pub struct Ui {
     listener: TcpListener,
     link: String,
+    login_failure: Option<Error>,
     routes: Routes,
 }
 
@@ -74,10 +79,12 @@ impl Ui {
         // The page must also show a cluster that has no leader.
         connect.call.requires_leader = false;
         let client = Client::connect(connect.clone()).await?;
-        if connect.credentials.is_some()
-            && let Err(error) = client.members_of_one().await
-            && error.kind == Kind::Unauthenticated
-        {
+        let mut login_failure = None;
+        if connect.credentials.is_some() {
+            let impatient = client.with_deadline(LOGIN_TIMEOUT.min(connect.call.deadline));
+            login_failure = impatient.members_of_one().await.err();
+        }
+        if let Some(error) = login_failure.take_if(|it| it.kind == Kind::Unauthenticated) {
             return Err(error.into());
         }
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, options.port));
@@ -97,6 +104,7 @@ impl Ui {
         Ok(Ui {
             listener,
             link,
+            login_failure,
             routes,
         })
     }
@@ -104,6 +112,11 @@ impl Ui {
     /// The address of the page. Any program on this machine that knows it can use the credentials.
     pub fn link(&self) -> &str {
         &self.link
+    }
+
+    /// Why the password could not be checked at the start, such as for the lack of a leader. The page keeps trying.
+    pub fn login_failure(&self) -> Option<&Error> {
+        self.login_failure.as_ref()
     }
 
     /// Serves browsers. Dropping the future closes all their connections.

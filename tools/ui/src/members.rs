@@ -5,13 +5,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use http::HeaderValue;
+use http::{HeaderValue, Response};
 use keystead_client::mutex::Mutex;
 use keystead_client::relay::Relay;
 use keystead_client::{Client, Code, ConnectOptions};
 use keystead_proto::etcdserverpb::{Member, MemberListResponse};
+use keystead_status::may_call;
 use prost::Message as _;
 use tokio::time::timeout;
 
@@ -64,6 +66,18 @@ impl Members {
         Ok(endpoint)
     }
 
+    /// The metrics of the first endpoint that serves them. They need no login, so they also tell why none succeeds.
+    pub(crate) async fn any_metrics(&self) -> Result<Response<Bytes>, Refusal> {
+        let mut answers = FuturesUnordered::from_iter(self.given.iter().map(|it| it.metrics()));
+        let mut last = Err(Refusal::not_served());
+        while last.is_err()
+            && let Some(answer) = answers.next().await
+        {
+            last = answer;
+        }
+        last
+    }
+
     /// Makes the next request search again, because the member may have moved.
     pub(crate) fn forget(&self, id: u64) {
         self.found.lock().remove(&id);
@@ -87,13 +101,6 @@ impl Members {
             .filter_map(|url| Endpoint::new(url, &self.options).ok().map(Arc::new))
             .collect()
     }
-}
-
-/// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
-/// socket file is not on this machine.
-fn may_call(url: &str, given: &[String]) -> bool {
-    let is_encrypted = |url: &str| url.to_ascii_lowercase().starts_with("https://");
-    is_encrypted(url) || (url.starts_with("http://") && !given.iter().any(|it| is_encrypted(it)))
 }
 
 /// Asks all candidates at once, and returns the first that is the member.
@@ -124,25 +131,4 @@ async fn answering_as(
 /// Whether every member would refuse in the same way.
 fn concerns_user(refusal: &Refusal) -> bool {
     matches!(refusal.code, Code::PermissionDenied | Code::Unauthenticated)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn credentials_that_were_given_for_tls_are_not_sent_without_it() {
-        for (url, given, expected) in [
-            ("https://b:1", "https://a:1", true),
-            ("http://b:1", "https://a:1", false),
-            ("http://b:1", "a:1", true),
-            ("unix:///run/b", "a:1", false),
-        ] {
-            assert_eq!(
-                may_call(url, &[given.to_owned()]),
-                expected,
-                "{url} {given}"
-            );
-        }
-    }
 }

@@ -87,6 +87,7 @@ impl Routes {
             return answer;
         }
         match head.method {
+            Method::GET if path == "/metrics" => self.members.any_metrics().await,
             Method::POST => self.call(&self.client, path, head, body).await,
             _ => Err(Refusal::not_served()),
         }

@@ -1,0 +1,71 @@
+//! The part of the verdict about certificates that end. It reads the members' metrics, so etcd has no such findings.
+
+use crate::cluster::{Cluster, Member};
+use crate::finding::{Finding, Tone};
+use crate::words::{distinct, duration, list};
+
+const EXPIRY: &str = "keystead_certificate_expiry_timestamp_seconds";
+const START: &str = "keystead_certificate_start_timestamp_seconds";
+
+/// The warning begins this long before the end, or a third of the certificate's life if that is shorter.
+const NOTICE_SECS: f64 = 30.0 * 86400.0;
+
+struct Certificate<'a> {
+    member: &'a str,
+    file: &'a str,
+    subject: &'a str,
+    left_secs: f64,
+}
+
+/// One finding for those that have ended, and one for those that end soon. Each names the one that ends first.
+pub(crate) fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
+    let members = cluster.members.iter();
+    let mut due = Vec::from_iter(members.flat_map(|member| due_at(member, now_secs)));
+    due.sort_by(|a, b| a.left_secs.total_cmp(&b.left_secs));
+    let (ended, ending) = due.split_at(due.partition_point(|it| it.left_secs <= 0.0));
+    [ended, ending].into_iter().filter_map(finding).collect()
+}
+
+fn due_at(member: &Member, now_secs: f64) -> Vec<Certificate<'_>> {
+    let Some(metrics) = &member.metrics else {
+        return Vec::new();
+    };
+    let due = metrics.samples(EXPIRY).filter_map(|expiry| {
+        let (file, subject) = (expiry.label("file"), expiry.label("subject"));
+        let mut starts = metrics.samples(START);
+        let start = starts.find(|it| it.label("file") == file && it.label("subject") == subject);
+        let life_secs = expiry.value - start.map_or(0.0, |it| it.value);
+        let left_secs = expiry.value - now_secs;
+        (left_secs <= NOTICE_SECS.min(life_secs / 3.0)).then_some(Certificate {
+            member: &member.name,
+            file,
+            subject,
+            left_secs,
+        })
+    });
+    due.collect()
+}
+
+fn finding(certificates: &[Certificate]) -> Option<Finding> {
+    let (first, others) = certificates.split_first()?;
+    let time = duration(first.left_secs.abs());
+    let (tone, when, too) = match first.left_secs <= 0.0 {
+        true => (Tone::Bad, format!("ended {time} ago"), "Also ended"),
+        false => (Tone::Warning, format!("ends in {time}"), "Also ending"),
+    };
+    let Certificate {
+        member,
+        file,
+        subject,
+        ..
+    } = first;
+    let mut advice =
+        format!("Renew {file}: no new connection can use a certificate after its end.");
+    if !others.is_empty() {
+        let members = list(distinct(others.iter().map(|it| it.member)));
+        advice += &format!(" {too}: {} more on {members}.", others.len());
+    }
+    let sentence = format!("The certificate {subject} on {member} {when}.");
+    let finding = Finding::new(tone, sentence).advise(advice);
+    Some(finding.run("keystead cert renew FOLDER   # the folder that keystead init has written"))
+}

@@ -1,0 +1,139 @@
+//! What a survey has found out about a cluster, and the figures that follow from it.
+
+use crate::metrics::Metrics;
+use crate::status::Status;
+
+/// A cluster, as seen through one of its members.
+#[derive(Clone, Debug)]
+pub struct Cluster {
+    /// The status of that member.
+    pub status: Status,
+    /// All members, by name. A learner lists only itself.
+    pub members: Vec<Member>,
+}
+
+/// A member.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// Its id.
+    pub id: u64,
+    /// Its name, or its id if it has none yet.
+    pub name: String,
+    /// Its client URLs.
+    pub urls: Vec<String>,
+    /// Whether it has no vote.
+    pub is_learner: bool,
+    /// Whether it answers.
+    pub state: State,
+    /// Its status, if it answers.
+    pub status: Option<Status>,
+    /// Its metrics, if it serves them at its client URL.
+    pub metrics: Option<Metrics>,
+    /// How many committed entries it has not applied.
+    pub lag_entries: Option<u64>,
+}
+
+/// Whether a member answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// It answers.
+    Up,
+    /// Its peers reach it, and there seems to be no route to it from here.
+    Connected,
+    /// Its peers have a connection to it, but it does not answer although others do.
+    Silent,
+    /// It does not answer, and is not known to have a connection to its peers.
+    Down,
+    /// It was added, and has never run.
+    Unstarted,
+}
+
+/// The space of the fullest member.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// The size of its file.
+    pub file_bytes: u64,
+    /// The part of the file that is in use.
+    pub used_bytes: u64,
+    /// What counts against the quota.
+    pub counted_bytes: u64,
+    /// The quota, if there is one.
+    pub quota_bytes: Option<u64>,
+}
+
+impl Cluster {
+    /// The name of a member, or its id if it is not listed.
+    pub fn name_of(&self, id: u64) -> String {
+        let member = self.members.iter().find(|member| member.id == id);
+        member.map_or_else(|| format!("{id:x}"), |member| member.name.clone())
+    }
+
+    /// The space of the fullest member.
+    pub fn space(&self) -> Space {
+        let mut fullest = &self.status.answer;
+        for Status { answer, .. } in self.members.iter().flat_map(|it| &it.status) {
+            if answer.db_size_bytes > fullest.db_size_bytes {
+                fullest = answer;
+            }
+        }
+        let file_bytes = fullest.db_size_bytes.unsigned_abs();
+        let used_bytes = fullest.db_size_in_use_bytes.unsigned_abs();
+        let metrics = self.metrics().next();
+        let quota_bytes = match self.status.answer.db_size_quota_bytes {
+            // etcd 3.5 has it only in its metrics.
+            0 => metrics.and_then(|it| Some(it.value("etcd_server_quota_backend_bytes")? as u64)),
+            bytes => u64::try_from(bytes).ok(),
+        };
+        // etcd counts its whole file against the quota, and Keystead only the part that is in use.
+        let is_etcd = metrics.is_some_and(|it| !it.are_of_keystead());
+        Space {
+            file_bytes,
+            used_bytes,
+            counted_bytes: if is_etcd { file_bytes } else { used_bytes },
+            quota_bytes: quota_bytes.filter(|bytes| *bytes > 0),
+        }
+    }
+
+    pub(crate) fn metrics(&self) -> impl Iterator<Item = &Metrics> {
+        self.members.iter().flat_map(|member| &member.metrics)
+    }
+
+    /// The highest value that a member has for a metric.
+    pub(crate) fn highest(&self, metric: &str) -> Option<f64> {
+        let values = self.metrics().filter_map(|it| it.value(metric));
+        values.reduce(f64::max)
+    }
+}
+
+impl Member {
+    /// The product with its own version, as in "Keystead 0.1.0". Unknown without metrics, because the status of Keystead
+    /// has a version of etcd.
+    pub fn release(&self) -> Option<String> {
+        let (metrics, status) = (self.metrics.as_ref()?, self.status.as_ref()?);
+        Some(match metrics.samples("keystead_build_info").next() {
+            Some(info) => format!("Keystead {}", info.label("version")),
+            None if metrics.are_of_keystead() => "Keystead".to_owned(),
+            None => format!("etcd {}", status.answer.version),
+        })
+    }
+}
+
+impl State {
+    /// Its name in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            State::Up => "up",
+            State::Connected => "connected",
+            State::Silent => "silent",
+            State::Down => "down",
+            State::Unstarted => "unstarted",
+        }
+    }
+}
+
+impl Space {
+    /// The share of the quota that is taken.
+    pub fn share(&self) -> Option<f64> {
+        Some(self.counted_bytes as f64 / self.quota_bytes? as f64)
+    }
+}

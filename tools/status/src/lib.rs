@@ -1,0 +1,76 @@
+//! `keystead status`: asks each member of a Keystead or etcd cluster for its status and its metrics, and says whether the
+//! cluster is well, and if not, what to do. It only reads, and needs no quorum.
+//!
+//! ```text
+//!   survey ─► cluster, status, metrics ─► verdict, certificates ─► Report
+//! ```
+//!
+//! The page has the same verdict in `server/page/web/model/verdict.js`. `tests/verdicts.json` tests both.
+
+mod certificates;
+mod cluster;
+mod finding;
+mod metrics;
+mod scrape;
+mod status;
+mod survey;
+mod verdict;
+mod words;
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use keystead_client::{ConnectOptions, Kind};
+
+pub use cluster::{Cluster, Member, Space, State};
+pub use finding::{Finding, Tone};
+pub use metrics::Metrics;
+pub use scrape::scrape;
+pub use status::{Alarm, Role, Status};
+pub use survey::may_call;
+pub use verdict::findings;
+pub use words::percent;
+
+/// The state of a cluster, and the verdict on it.
+#[derive(Debug)]
+pub struct Report {
+    /// The worst one comes first. There is always one.
+    pub findings: Vec<Finding>,
+    /// None if no endpoint told its status.
+    pub cluster: Option<Cluster>,
+}
+
+impl Report {
+    /// Examines the cluster at these endpoints. That no member answers is a finding, and no error.
+    ///
+    /// # Errors
+    /// An endpoint is invalid, or the cluster refuses the user.
+    pub async fn of(options: &ConnectOptions) -> keystead_client::Result<Report> {
+        let failures = match survey::survey(options).await {
+            Ok(cluster) => {
+                let now = SystemTime::now().duration_since(UNIX_EPOCH);
+                return Ok(Report {
+                    findings: findings(&cluster, now.unwrap_or_default().as_secs_f64()),
+                    cluster: Some(cluster),
+                });
+            }
+            Err(failures) => failures,
+        };
+        let mistakes = [
+            Kind::InvalidArgument,
+            Kind::Unauthenticated,
+            Kind::PermissionDenied,
+        ];
+        match failures.iter().find(|it| mistakes.contains(&it.kind)) {
+            Some(mistake) => Err(mistake.clone()),
+            None => Ok(Report {
+                findings: vec![verdict::without_status(&failures)],
+                cluster: None,
+            }),
+        }
+    }
+
+    /// Whether all is known to be well.
+    pub fn is_healthy(&self) -> bool {
+        self.findings.iter().all(|it| it.tone == Tone::Good)
+    }
+}

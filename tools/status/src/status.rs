@@ -1,0 +1,78 @@
+//! What the status of one member says. Alarms, the cluster's role and disks that hang are texts among its errors.
+
+/// The status of a member.
+#[derive(Clone, Debug)]
+pub struct Status {
+    /// The answer as it came.
+    pub answer: keystead_client::Status,
+    /// The role of its cluster. That of etcd is always primary.
+    pub role: Role,
+    /// The alarms of its cluster. Asking for them would add an entry to etcd's log, and needs a quorum.
+    pub alarms: Vec<Alarm>,
+    /// What it cannot write: `log` or `store`.
+    pub stalled_disks: Vec<String>,
+}
+
+/// The role of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It serves clients.
+    Primary,
+    /// It follows a source.
+    Standby,
+    /// It loads a snapshot of its source.
+    Loading,
+    /// Another cluster has taken over.
+    Demoted,
+}
+
+/// An alarm that is raised.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alarm {
+    /// `NOSPACE` or `CORRUPT`.
+    pub kind: String,
+    /// The member that it names.
+    pub member: u64,
+}
+
+impl From<keystead_client::Status> for Status {
+    fn from(answer: keystead_client::Status) -> Status {
+        let errors = || answer.errors.iter();
+        let alarm = |error: &String| {
+            let member = field(error, "memberID:").and_then(|id| id.parse().ok());
+            Some(Alarm {
+                kind: field(error, "alarm:")?.to_owned(),
+                member: member.unwrap_or(0),
+            })
+        };
+        let stalled = errors().filter_map(|error| field(error, "stalled:"));
+        Status {
+            role: match errors().find_map(|error| field(error, "role:")) {
+                Some("STANDBY") => Role::Standby,
+                Some("LOADING") => Role::Loading,
+                Some("DEMOTED") => Role::Demoted,
+                _ => Role::Primary,
+            },
+            alarms: errors().filter_map(alarm).collect(),
+            stalled_disks: stalled.map(str::to_owned).collect(),
+            answer,
+        }
+    }
+}
+
+/// The value of a field in protobuf's text format.
+fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    text.split_once(name)?.1.split_whitespace().next()
+}
+
+impl Role {
+    /// Its name, as `keystead standby status` prints it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Role::Primary => "primary",
+            Role::Standby => "standby",
+            Role::Loading => "loading",
+            Role::Demoted => "demoted",
+        }
+    }
+}

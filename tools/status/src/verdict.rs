@@ -1,0 +1,274 @@
+//! Says whether a cluster is well, and if not, what to do. It does no I/O. The page's `model/verdict.js` has the same
+//! functions, and `tests/verdicts.json` holds both to the same words.
+
+use keystead_client::Error;
+
+use crate::certificates;
+use crate::cluster::{Cluster, Member, State};
+use crate::finding::Finding;
+use crate::finding::Tone::{Bad, Good, Neutral, Warning};
+use crate::status::{Alarm, Role};
+use crate::words::{distinct, duration, list, number, percent};
+
+/// The share of the quota from which the verdict warns.
+const NEARLY_FULL: f64 = 0.8;
+
+/// At this distance between committed and applied entries, etcd refuses writes.
+const FAR_BEHIND_ENTRIES: u64 = 5000;
+
+/// The lag of a standby from which the alert rule of the manual fires.
+const FAR_BEHIND_SECS: f64 = 30.0;
+
+/// The upper half of the member id in the alarms with which a promoted standby stops etcd.
+const FENCE: u64 = 0x6b65_7973;
+
+const STANDBY_STATUS: &str = "keystead standby status";
+const DISARM: &str = "keystead alarm disarm";
+const REGAIN_QUORUM: &str = "An election needs most of the voting members. Start those that are down with their data, and \
+                             check the network between them. A new member cannot join without a quorum.";
+
+/// The findings at a Unix time, with the worst one first. There is always one.
+pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
+    let mut problems = Vec::from_iter(disks(cluster));
+    problems.extend(two_primaries(cluster));
+    problems.extend(leadership(cluster));
+    problems.extend(alarms(cluster));
+    problems.extend(demotion(cluster));
+    problems.extend(standby(cluster));
+    problems.extend(down(cluster));
+    problems.extend(cluster.members.iter().filter_map(absence));
+    problems.extend(certificates::findings(cluster, now_secs));
+    problems.extend(space(cluster));
+    problems.extend(cluster.members.iter().filter_map(lag));
+    problems.extend(versions(cluster));
+    problems.sort_by_key(|problem| problem.tone);
+    if problems.is_empty() {
+        problems.push(all_well(cluster));
+    }
+    problems
+}
+
+/// The finding if no endpoint has told its status.
+pub(crate) fn without_status(failures: &[Error]) -> Finding {
+    // The status itself needs no leader, but a login does.
+    if failures.iter().any(|it| it.message.contains("no leader")) {
+        let sentence = "There is no leader, so logins and writes fail.";
+        return Finding::new(Bad, sentence).advise(REGAIN_QUORUM);
+    }
+    let mut advice = String::new();
+    for failure in failures {
+        advice += &format!("{}: {}\n", failure.endpoint, failure.message);
+    }
+    advice += "Check that the members run, and that the endpoints and certificates are right.";
+    Finding::new(Bad, "No member answers.").advise(advice)
+}
+
+fn all_well(cluster: &Cluster) -> Finding {
+    if cluster.members.iter().all(|member| member.is_learner) {
+        let sentence = "This member is a learner, which tells nothing about the other members.";
+        return Finding::new(Neutral, sentence).advise("Ask a voting member.");
+    }
+    let leader = cluster.name_of(cluster.status.answer.leader);
+    let up = match cluster.members.len() {
+        1 => "the only member is up".to_owned(),
+        all => format!("all {all} members are up, {leader} leads"),
+    };
+    let well = match cluster.status.role {
+        Role::Standby => "This standby follows its source",
+        _ => "All is well",
+    };
+    Finding::new(Good, format!("{well}: {up} and no alarm is raised."))
+}
+
+/// These come first, because a member whose disk hangs may also know no leader.
+fn disks(cluster: &Cluster) -> impl Iterator<Item = Finding> {
+    cluster.members.iter().filter_map(|member| {
+        let disks = &member.status.as_ref()?.stalled_disks;
+        let (name, parts) = (&member.name, list(disks));
+        let sentence =
+            format!("The disk of {name} hangs or is very slow, so its {parts} cannot be written.");
+        let advice = "Check the disk. The member is not ready until the disk recovers; if it does not, replace the member.";
+        (!disks.is_empty()).then(|| Finding::new(Bad, sentence).advise(advice))
+    })
+}
+
+fn two_primaries(cluster: &Cluster) -> Option<Finding> {
+    let sentence =
+        "There are two primaries: another cluster with the same history accepts writes too.";
+    let advice = "Stop or demote one of them. The status tells which one has taken over.";
+    let finding = Finding::new(Bad, sentence).advise(advice);
+    (cluster.highest("keystead_standby_two_primaries")? > 0.0).then(|| finding.run(STANDBY_STATUS))
+}
+
+fn leadership(cluster: &Cluster) -> Option<Finding> {
+    let knowing = |knows: bool| {
+        let fits = move |it: &&Member| {
+            let status = it.status.as_ref();
+            status.is_some_and(|status| (status.answer.leader != 0) == knows)
+        };
+        cluster.members.iter().filter(fits).map(|it| &it.name)
+    };
+    let lost = Vec::from_iter(knowing(false));
+    let (names, verb) = match lost.len() {
+        0 => return None,
+        1 => (list(lost), "knows"),
+        _ => (list(lost), "know"),
+    };
+    if let Some(other) = knowing(true).next() {
+        let sentence = format!("{names} {verb} no leader, although {other} does.");
+        let advice =
+            format!("If this lasts, check the network between {names} and the other members.");
+        return Some(Finding::new(Bad, sentence).advise(advice));
+    }
+    Some(Finding::new(Bad, "There is no leader, so writes fail.").advise(REGAIN_QUORUM))
+}
+
+fn alarms(cluster: &Cluster) -> Vec<Finding> {
+    let alarms = &cluster.status.alarms;
+    let is_fence = |alarm: &Alarm| alarm.member >> 32 == FENCE;
+    let mut found = Vec::new();
+    if alarms.iter().any(is_fence) {
+        let sentence = "A standby has stopped the writes of this cluster in order to take over.";
+        let advice = "If it has taken over, stop this cluster. Otherwise run `keystead standby abort` at the standby.";
+        found.push(Finding::new(Bad, sentence).advise(advice));
+    }
+    let corrupt = alarms
+        .iter()
+        .filter(|it| it.kind == "CORRUPT" && !is_fence(it));
+    let names = list(corrupt.map(|alarm| cluster.name_of(alarm.member)));
+    if !names.is_empty() {
+        let sentence = format!("The data of {names} is corrupt (alarm CORRUPT), so writes fail.");
+        let advice =
+            "Remove the member, add it again with an empty directory, and then disarm the alarm.";
+        found.push(Finding::new(Bad, sentence).advise(advice).run(DISARM));
+    }
+    if alarms.iter().any(|alarm| alarm.kind == "NOSPACE") {
+        let sentence = "The store or its disk is full (alarm NOSPACE), so puts fail.";
+        let advice = "Delete keys or add space. Then drop the history, shrink the files and disarm the alarm.";
+        found.push(shrink(Finding::new(Bad, sentence).advise(advice), cluster).run(DISARM));
+    }
+    found
+}
+
+fn demotion(cluster: &Cluster) -> Option<Finding> {
+    let finding = Finding::new(Warning, "This cluster is demoted, and serves no data.")
+        .advise("Send clients to the cluster that has taken over.");
+    (cluster.status.role == Role::Demoted).then(|| finding.run(STANDBY_STATUS))
+}
+
+fn standby(cluster: &Cluster) -> Option<Finding> {
+    let is_stalled = cluster.highest("keystead_standby_stalled") > Some(0.0);
+    let lag_secs = cluster.highest("keystead_standby_lag_seconds");
+    let finding = match (cluster.status.role, lag_secs) {
+        _ if is_stalled => {
+            let sentence = "This standby does not follow its source, so it may lack recent writes.";
+            Finding::new(Bad, sentence).advise("The status tells why, and what to do.")
+        }
+        (Role::Primary | Role::Demoted, _) => return None,
+        (Role::Loading, _) => {
+            Finding::new(Warning, "This standby is loading a snapshot of its source.")
+        }
+        (Role::Standby, None) => Finding::new(
+            Warning,
+            "It is not known how far this standby is behind its source.",
+        ),
+        (Role::Standby, Some(secs)) if secs > FAR_BEHIND_SECS => Finding::new(
+            Warning,
+            format!("This standby is {} behind its source.", duration(secs)),
+        ),
+        (Role::Standby, Some(_)) => return None,
+    };
+    Some(finding.run(STANDBY_STATUS))
+}
+
+fn down(cluster: &Cluster) -> Option<Finding> {
+    let down = cluster.members.iter().filter(|it| it.state == State::Down);
+    let down = Vec::from_iter(down.map(|member| &member.name));
+    let (verb, pronoun) = match down.len() {
+        0 => return None,
+        1 => ("is", "it"),
+        _ => ("are", "them"),
+    };
+    let voters = Vec::from_iter(cluster.members.iter().filter(|it| !it.is_learner));
+    let is_working = |it: &&&Member| !matches!(it.state, State::Down | State::Unstarted);
+    let (working, quorum) = (
+        voters.iter().filter(is_working).count(),
+        voters.len() / 2 + 1,
+    );
+    let names = list(down);
+    if working < quorum {
+        let sentence = format!(
+            "{names} {verb} down, and a quorum needs {quorum} of the {} voting members.",
+            voters.len()
+        );
+        let advice = "If most members have lost their data, restore a backup, or start one that has its data with \
+                      --force-new-cluster.";
+        return Some(Finding::new(Bad, sentence).advise(advice));
+    }
+    let effect = match (cluster.status.answer.leader, working - quorum) {
+        (0, _) => "",
+        (_, 0) => "; one more failure would stop the cluster",
+        _ => "; the cluster still works",
+    };
+    let advice = format!(
+        "Start {pronoun} again, or check the network. Replace a member that has lost its data."
+    );
+    Some(Finding::new(Warning, format!("{names} {verb} down{effect}.")).advise(advice))
+}
+
+fn absence(
+    Member {
+        id, name, state, ..
+    }: &Member,
+) -> Option<Finding> {
+    match state {
+        State::Silent => Some(Finding::new(Warning, format!("{name} does not answer.")).advise(
+            "It may be frozen or overloaded. Check its process, and the route to its client URL.",
+        )),
+        State::Unstarted => Some(
+            Finding::new(Warning, format!("Member {name} was added but has not started."))
+                .advise("Start it with --initial-cluster-state existing, or remove it.")
+                .run(format!("keystead member remove {id:x}")),
+        ),
+        State::Up | State::Connected | State::Down => None,
+    }
+}
+
+fn space(cluster: &Cluster) -> Option<Finding> {
+    let share = cluster.space().share()?;
+    if share < NEARLY_FULL || !cluster.status.alarms.is_empty() {
+        return None;
+    }
+    let sentence = format!("The store has reached {} of its quota.", percent(share));
+    let finding = Finding::new(Warning, sentence);
+    if cluster.status.role != Role::Primary {
+        return Some(finding.advise("Raise --quota-backend-bytes, or free space at the primary."));
+    }
+    let advice = "Delete keys or raise --quota-backend-bytes, or else drop the history and shrink the files.";
+    Some(shrink(finding.advise(advice), cluster))
+}
+
+fn shrink(finding: Finding, cluster: &Cluster) -> Finding {
+    let revision = cluster.status.answer.header.revision;
+    finding
+        .run(format!("keystead compaction --physical {revision}"))
+        .run("keystead defrag --cluster")
+}
+
+fn lag(member: &Member) -> Option<Finding> {
+    let entries = member.lag_entries.filter(|it| *it >= FAR_BEHIND_ENTRIES)?;
+    let (name, entries) = (&member.name, number(entries));
+    let sentence = format!("{name} is {entries} entries behind the leader.");
+    let advice = "If it does not catch up, check its disk, its CPU and its network.";
+    Some(Finding::new(Warning, sentence).advise(advice))
+}
+
+fn versions(cluster: &Cluster) -> Option<Finding> {
+    let members = || cluster.members.iter();
+    let releases = distinct(members().filter_map(Member::release));
+    let reported = members().filter_map(|it| Some(it.status.as_ref()?.answer.version.clone()));
+    let mut kinds = [releases, distinct(reported)].into_iter();
+    let running = list(kinds.find(|versions| versions.len() > 1)?);
+    let sentence = format!("The members run different versions: {running}.");
+    Some(Finding::new(Warning, sentence).advise("Finish the upgrade, one member at a time."))
+}

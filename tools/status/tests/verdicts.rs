@@ -1,0 +1,97 @@
+//! Checks the verdict against `verdicts.json`. `server/page/test/verdict.test.js` checks the page's against the same cases.
+//!
+//! A case lists members m1, m2 and so on, of which m1 is asked. Each has the table's `defaults`, then the case's `all`, then
+//! its own fields.
+
+use keystead_client::Header;
+use keystead_status::{Cluster, Finding, Member, Metrics, State, findings};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+type Fields = Map<String, Value>;
+
+#[derive(Deserialize)]
+struct Table {
+    now: f64,
+    defaults: Fields,
+    cases: Vec<Case>,
+}
+
+#[derive(Deserialize)]
+struct Case {
+    name: String,
+    #[serde(default)]
+    all: Fields,
+    members: Vec<Fields>,
+    findings: Vec<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Facts {
+    state: String,
+    learner: bool,
+    leader: u64,
+    errors: Vec<String>,
+    version: String,
+    revision: i64,
+    file: i64,
+    used: i64,
+    quota: i64,
+    lag: u64,
+    metrics: Option<Vec<String>>,
+}
+
+fn member(id: u64, facts: Facts) -> Member {
+    use State::{Connected, Down, Silent, Unstarted, Up};
+    let mut states = [Up, Connected, Silent, Down, Unstarted].into_iter();
+    let state = states.find(|it| it.name() == facts.state).expect("a state");
+    let status = keystead_client::Status {
+        header: Header {
+            member_id: id,
+            revision: facts.revision,
+            ..Header::default()
+        },
+        leader: facts.leader,
+        errors: facts.errors,
+        version: facts.version,
+        db_size_bytes: facts.file,
+        db_size_in_use_bytes: facts.used,
+        db_size_quota_bytes: facts.quota,
+        ..Default::default()
+    };
+    let metrics = facts.metrics.filter(|_| state == Up);
+    Member {
+        id,
+        name: format!("m{id}"),
+        urls: Vec::new(),
+        is_learner: facts.learner,
+        state,
+        status: (state == Up).then(|| status.into()),
+        metrics: metrics.map(|lines| Metrics::parse(&lines.join("\n"))),
+        lag_entries: (state == Up).then_some(facts.lag),
+    }
+}
+
+fn lines(finding: Finding) -> Vec<String> {
+    let first = format!("{}: {}", finding.tone.name(), finding.sentence);
+    let lines = [first].into_iter().chain(finding.advice);
+    lines.chain(finding.commands).collect()
+}
+
+#[test]
+fn the_verdict_is_that_of_the_table() {
+    let table: Table = serde_json::from_str(include_str!("verdicts.json")).expect("the table");
+    for case in table.cases {
+        let members = case.members.into_iter().zip(1..).map(|(own, id)| {
+            let layers = [table.defaults.clone(), case.all.clone(), own];
+            let facts = Value::Object(layers.into_iter().flatten().collect());
+            member(id, serde_json::from_value(facts).expect("a member"))
+        });
+        let members = Vec::from_iter(members);
+        let status = members[0].status.clone().expect("m1 is up");
+        let found = findings(&Cluster { status, members }, table.now);
+        let found = Vec::from_iter(found.into_iter().map(lines));
+        assert_eq!(found, case.findings, "{}", case.name);
+    }
+}
