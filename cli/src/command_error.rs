@@ -15,6 +15,14 @@ const BOLD: Style = Style::new().bold();
 const WRONG_PASSWORD: &str = "authentication failed, invalid user ID or password";
 /// Part of the client's message for a call that a standby or a demoted cluster has refused.
 const NOT_PRIMARY: &str = "(etcdserver: rpc not supported for learner)";
+/// The message of a learner, which has no such explanation around it.
+const LEARNER: &str = "etcdserver: rpc not supported for learner";
+/// Part of the message of a member that knows no leader.
+const NO_LEADER: &str = "etcdserver: no leader";
+/// Part of the message for a call that the alarm CORRUPT has stopped.
+const CORRUPT: &str = "etcdserver: corrupt cluster";
+/// The endpoint of a user who has named none.
+pub const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 
 /// The exit codes. Those up to 6 and 128 are etcdctl's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,16 +145,30 @@ impl CommandError {
             Kind::Unavailable if self.message.contains(NOT_PRIMARY) => {
                 "`keystead standby status` shows the cluster's role and its source"
             }
+            Kind::Unavailable if self.message.contains(LEARNER) => {
+                "this member is a learner: give the endpoint of a voting member with --endpoints"
+            }
+            Kind::Unavailable if self.message.contains(NO_LEADER) => {
+                "the member is not part of a quorum: `keystead status` shows which members are down, and what to do"
+            }
             Kind::Unavailable | Kind::DeadlineExceeded if endpoints.is_empty() => return lines,
             Kind::Unavailable => {
                 let tried = endpoints.join(", ");
                 lines.push(format!(
                     "tried: {tried}; use --endpoints or ETCDCTL_ENDPOINTS for other endpoints"
                 ));
-                "`keystead serve` starts a member on 127.0.0.1:2379"
+                match endpoints == [DEFAULT_ENDPOINT] && self.message.contains("Connection refused")
+                {
+                    true => {
+                        "if this machine has a member, start it again; for a first try, `keystead serve` starts an empty one"
+                    }
+                    false => {
+                        "`keystead status` shows which members answer, and whether they have a quorum"
+                    }
+                }
             }
             Kind::DeadlineExceeded => {
-                "--command-timeout allows more time; `keystead endpoint health --cluster` checks every member"
+                "--command-timeout allows more time; `keystead status` checks every member, and their quorum"
             }
             Kind::Unauthenticated => {
                 "log in with --user NAME:PASSWORD, or set ETCDCTL_USER and ETCDCTL_PASSWORD"
@@ -155,7 +177,8 @@ impl CommandError {
                 "`keystead user get NAME --detail` shows a user's permissions; root can add some with `keystead role grant-permission`"
             }
             Kind::NoSpace => {
-                "free space with `keystead compaction REVISION` and `keystead defrag`, then run `keystead alarm disarm`"
+                "free space with `keystead compaction REVISION` and `keystead defrag --cluster`, then run `keystead alarm disarm`; \
+                 `keystead status` prints these commands"
             }
             Kind::Compacted => {
                 "older revisions have been compacted: use a newer one with --rev, or omit it"
@@ -168,9 +191,12 @@ impl CommandError {
                 "use the leader's endpoint: `keystead endpoint status --cluster` shows the leader"
             }
             Kind::Unimplemented => {
-                "this server does not support the call: `keystead endpoint status` shows its version"
+                "this server does not support the call: `keystead status` shows its version"
             }
             Kind::TooManyRequests => "the server is overloaded: try again later",
+            _ if self.message.contains(CORRUPT) => {
+                "the alarm CORRUPT is raised: `keystead status` shows why, and what to do"
+            }
             _ => return lines,
         };
         lines.push(advice.to_owned());

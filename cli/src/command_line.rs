@@ -28,6 +28,7 @@ use crate::commands::init::Init;
 use crate::commands::lease::Lease;
 use crate::commands::lock::Lock;
 use crate::commands::make_mirror::MakeMirror;
+use crate::commands::manual::Manual;
 use crate::commands::member::MemberCommand;
 use crate::commands::move_leader::MoveLeader;
 use crate::commands::once::Once;
@@ -38,12 +39,14 @@ use crate::commands::role::Role;
 use crate::commands::services::Services;
 use crate::commands::snapshot::Snapshot;
 use crate::commands::standby::Standby;
+use crate::commands::status::StatusCommand;
 use crate::commands::txn::Txn;
 use crate::commands::ui::Ui;
 use crate::commands::user::User;
 use crate::commands::watch::Watch;
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
+use crate::option_order::command_first;
 use crate::output::{Printer, print};
 use crate::pflag::with_pflag_rules;
 use crate::{help, serve, version};
@@ -87,6 +90,7 @@ enum Command {
     #[command(subcommand)]
     Member(MemberCommand),
     Endpoint(Endpoint),
+    Status(StatusCommand),
     MoveLeader(MoveLeader),
     #[command(subcommand)]
     Snapshot(Snapshot),
@@ -114,6 +118,7 @@ enum Command {
     #[command(after_help = "Example: keystead version")]
     Version,
     Completion(Completion),
+    Manual(Manual),
 }
 
 /// The complete command definition for the given program name.
@@ -143,11 +148,17 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
     let CommandLine { globals, command } = match read {
         Ok(read) => read,
         Err(error) if expand_help(&mut args, &error) => return run(program, args),
-        Err(error) => return help::refuse(definition(program), &args, error),
+        Err(error) => return run_reordered(program, &args, error),
     };
     match command {
         Command::Version => return print(version::of(program).as_bytes()),
         Command::Completion(completion) => return print(&completion.script(definition(program))),
+        Command::Manual(manual) => {
+            let described =
+                help::with_short_help(definition(program).disable_help_subcommand(true));
+            let written = manual.run(&described);
+            return written.map_or_else(|failure| failure.report(&[]), |()| ExitCode::SUCCESS);
+        }
         _ => {}
     }
     // Endpoints from DNS or a profile are not added here, because the error already names them.
@@ -160,6 +171,20 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
     match block_on(run_command(program, globals, command)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(&endpoints),
+    }
+}
+
+/// Runs a line whose options stand before their command, or else reports `error`.
+fn run_reordered(program: &'static str, args: &[OsString], error: clap::Error) -> ExitCode {
+    let Some(args) = command_first(definition(program), args, &error) else {
+        return help::refuse(definition(program), args, error);
+    };
+    match &args[..] {
+        [_, command, flags @ ..] if command == "serve" => {
+            let flags = flags.iter().map(|flag| flag.to_string_lossy().into_owned());
+            serve::main("keystead serve", flags)
+        }
+        _ => run(program, args),
     }
 }
 
@@ -196,6 +221,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Dns(dns) => dns.run(context).await,
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,
+        Command::Status(status) => status.run(context).await,
         Command::MoveLeader(move_leader) => move_leader.run(context).await,
         Command::Standby(standby) => standby.run(context).await,
         Command::MakeMirror(make_mirror) => make_mirror.run(context).await,
@@ -213,6 +239,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         | Command::Cert(_)
         | Command::Defrag(_)
         | Command::Hashkv(_)
+        | Command::Manual(_)
         | Command::Version
         | Command::Completion(_) => Ok(()),
     }

@@ -288,19 +288,6 @@ pub fn lease_id(arg: &str) -> Result<i64, String> {
     }
 }
 
-/// Parses a member id in hexadecimal.
-///
-/// # Errors
-/// Go's text for an invalid number.
-pub fn member_id(arg: &str) -> Result<u64, String> {
-    match u64::from_str_radix(arg, 16) {
-        Ok(id) if !arg.starts_with('+') => Ok(id),
-        _ => Err(format!(
-            "strconv.ParseUint: parsing {arg:?}: invalid syntax"
-        )),
-    }
-}
-
 /// Warns about extra arguments. They are ignored, as in etcdctl, which does not warn.
 pub fn warn_about_extra_args(args: &[OsString], accepted: usize) {
     if let Some(arg) = args.get(accepted) {

@@ -13,6 +13,8 @@ use crate::commands::completion::Completion;
 use crate::commands::hashkv::Hashkv;
 use crate::commands::snapshot::{Restore, Status};
 use crate::commands::{block_on, defrag};
+use crate::etcdutl_texts::log_defragmentation;
+use crate::option_order::command_first;
 use crate::output::{Printer, print};
 use crate::pflag::with_pflag_rules;
 use crate::{help, version};
@@ -91,7 +93,12 @@ pub fn run(args: &[OsString]) -> ExitCode {
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
     let CommandLine { write_out, command } = match read {
         Ok(read) => read,
-        Err(error) => return help::refuse(definition(), args, error),
+        Err(error) => {
+            return match command_first(definition(), args, &error) {
+                Some(args) => run(&args),
+                None => help::refuse(definition(), args, error),
+            };
+        }
     };
     let printer = || Printer::new(&write_out, false);
     let done = match command {
@@ -100,7 +107,8 @@ pub fn run(args: &[OsString]) -> ExitCode {
         }
         Command::Snapshot(Snapshot::Restore(restore)) => block_on(restore.run(NAME)),
         Command::Hashkv(hashkv) => printer().and_then(|printer| block_on(hashkv.run(printer))),
-        Command::Defrag { data_dir } => defrag::of_stopped_member(&data_dir),
+        Command::Defrag { data_dir } => defrag::of_stopped_member(&data_dir)
+            .map(|size_bytes| log_defragmentation(&data_dir, size_bytes)),
         Command::Migrate { .. } => refuse_migration(),
         Command::Version => return print(version::of(NAME).as_bytes()),
         Command::Completion(completion) => return print(&completion.script(definition())),

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
 
+use crate::command_error::DEFAULT_ENDPOINT;
 use crate::duration;
 
 /// The global options.
@@ -21,7 +22,7 @@ pub struct GlobalOptions {
         global = true,
         value_name = "URL",
         value_delimiter = ',',
-        default_value = "127.0.0.1:2379"
+        default_value = DEFAULT_ENDPOINT
     )]
     pub endpoints: Vec<String>,
     /// Output format: simple, json, fields, table or protobuf

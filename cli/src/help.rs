@@ -4,10 +4,11 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Arg, ArgAction, Command};
+use clap::{Arg, Command};
 
+use crate::command_groups::with_groups;
 use crate::output::print;
-use crate::pflag::SWITCH_VALUE;
+use crate::pflag::plain_switch;
 use crate::version;
 
 /// Commands of Redis, ZooKeeper and etcdctl 2, and the commands that do the same here.
@@ -20,7 +21,7 @@ pub fn refuse(definition: Command, args: &[OsString], mut error: clap::Error) ->
         ErrorKind::DisplayVersion => return print(version::text(None).as_bytes()),
         // Parsed again, because only now it is worth the time to prepare the help.
         ErrorKind::DisplayHelp => {
-            let help = with_short_help(definition).try_get_matches_from(args);
+            let help = with_groups(with_short_help(definition)).try_get_matches_from(args);
             let help = help
                 .err()
                 .filter(|help| help.kind() == ErrorKind::DisplayHelp);
@@ -45,7 +46,7 @@ fn print_group(definition: Command, error: &clap::Error) -> ExitCode {
     let Some(ContextValue::String(group)) = error.get(ContextKind::InvalidSubcommand) else {
         return ExitCode::FAILURE;
     };
-    let mut definition = with_short_help(definition);
+    let mut definition = with_groups(with_short_help(definition));
     let mut command = &mut definition;
     for name in group.split(' ').skip(1) {
         match command.find_subcommand_mut(name) {
@@ -60,7 +61,7 @@ fn print_group(definition: Command, error: &clap::Error) -> ExitCode {
 }
 
 /// Lists the global options only in the help of the program, because they are longer than the help of any command.
-fn with_short_help(mut program: Command) -> Command {
+pub fn with_short_help(mut program: Command) -> Command {
     fn shorten(command: Command, more: &str) -> Command {
         let example = command.get_after_help().map(ToString::to_string);
         command
@@ -78,21 +79,13 @@ fn with_short_help(mut program: Command) -> Command {
     // Copies the global options to the commands.
     program.build();
     let program = program.mut_subcommands(|command| match command.get_name() {
-        "serve" => command,
+        "serve" => command.mut_args(|arg| {
+            let is_hidden = arg.is_hide_set() || arg.is_global_set();
+            arg.hide(is_hidden)
+        }),
         _ => shorten(command, &more),
     });
     program.mut_args(plain_switch)
-}
-
-/// Shows a switch without the value that it may have.
-fn plain_switch(arg: Arg) -> Arg {
-    match arg.get_value_names() {
-        Some([name]) if name == SWITCH_VALUE => arg
-            .action(ArgAction::SetTrue)
-            .num_args(0)
-            .require_equals(false),
-        _ => arg,
-    }
 }
 
 /// Adds the nearest command or option to the error. Clap itself finds none for short names such as `gte` or `--tyr`.

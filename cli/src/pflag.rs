@@ -41,7 +41,7 @@ pub fn with_pflag_rules(command: clap::Command) -> clap::Command {
 }
 
 /// The name of a switch's value in messages.
-pub const SWITCH_VALUE: &str = "true|false";
+const SWITCH_VALUE: &str = "true|false";
 
 /// A switch is on without a value. Otherwise its value may have any of Go's spellings of true and
 /// false.
@@ -57,4 +57,15 @@ fn switch(arg: Arg) -> Arg {
         .value_parser(serve::value::switch)
         .hide_possible_values(true)
         .value_name(SWITCH_VALUE)
+}
+
+/// Shows a switch without the value that it may have.
+pub fn plain_switch(arg: Arg) -> Arg {
+    match arg.get_value_names() {
+        Some([name]) if name == SWITCH_VALUE => arg
+            .action(ArgAction::SetTrue)
+            .num_args(0)
+            .require_equals(false),
+        _ => arg,
+    }
 }

@@ -33,7 +33,7 @@ pub struct Defrag {
 impl Defrag {
     pub async fn run(self, globals: GlobalOptions) -> Result<()> {
         if let Some(dir) = &self.data_dir {
-            return of_stopped_member(dir);
+            return of_stopped_member(dir).map(drop);
         }
         let context = Context::new(globals).await?;
         let mut failed = false;
@@ -67,8 +67,8 @@ impl Defrag {
     }
 }
 
-/// Defragments a data directory. As in etcdutl, the standard output stays empty.
-pub fn of_stopped_member(dir: &Path) -> Result<()> {
+/// Defragments a data directory, and returns its new size in bytes. As in etcdutl, the standard output stays empty.
+pub fn of_stopped_member(dir: &Path) -> Result<u64> {
     let name = dir.display().to_string();
     let spinner = spinner(&name);
     let done = offline::defragment(dir);
@@ -79,7 +79,7 @@ pub fn of_stopped_member(dir: &Path) -> Result<()> {
     })?;
     let (before, after) = (size(done.before_bytes), size(done.after_bytes));
     report(&format!("Defragmented {name} from {before} to {after}"));
-    Ok(())
+    Ok(done.after_bytes)
 }
 
 fn spinner(name: &str) -> ProgressBar {

@@ -4,10 +4,11 @@ use clap::Subcommand;
 
 use crate::command_error::{CommandError, Result};
 use crate::commands::get::serializable;
-use crate::context::{Context, member_id};
+use crate::context::Context;
+use crate::member_name::member_id;
 use crate::output::answer::Answer;
 
-/// Lists and changes the members of the cluster. Member ids are hexadecimal
+/// Lists and changes the members of the cluster
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead member list -w table")]
 pub enum MemberCommand {
@@ -32,18 +33,16 @@ pub enum MemberCommand {
         learner: bool,
     },
     /// Removes a member
-    #[command(after_help = "Example: keystead member remove 8e9e05c52164694d")]
+    #[command(after_help = "Example: keystead member remove m3")]
     Remove {
-        /// Member id
+        /// Name or id of the member
         #[arg(value_name = "MEMBER", num_args = 0..)]
         args: Vec<String>,
     },
     /// Changes the peer URLs of a member
-    #[command(
-        after_help = "Example: keystead member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380"
-    )]
+    #[command(after_help = "Example: keystead member update m3 --peer-urls http://10.0.0.5:2380")]
     Update {
-        /// Member id
+        /// Name or id of the member
         #[arg(value_name = "MEMBER", num_args = 0..)]
         args: Vec<String>,
         /// New peer URLs of the member, separated by commas
@@ -63,9 +62,9 @@ pub enum MemberCommand {
         consistency: String,
     },
     /// Promotes a learner to a voting member
-    #[command(after_help = "Example: keystead member promote 8e9e05c52164694d")]
+    #[command(after_help = "Example: keystead member promote m3")]
     Promote {
-        /// Member id
+        /// Name or id of the member
         #[arg(value_name = "MEMBER", num_args = 0..)]
         args: Vec<String>,
     },
@@ -88,16 +87,16 @@ impl MemberCommand {
                 return context.print(&Answer::Members(&members));
             }
             MemberCommand::Remove { args } => {
-                let id = only(&args)?;
+                let id = only(&context, &args).await?;
                 (id, "removed from", client.remove_member(id).await?)
             }
             MemberCommand::Update { args, peer_urls } => {
-                let id = only(&args)?;
+                let id = only(&context, &args).await?;
                 let peer_urls = urls(&peer_urls)?;
                 (id, "updated in", client.update_member(id, peer_urls).await?)
             }
             MemberCommand::Promote { args } => {
-                let id = only(&args)?;
+                let id = only(&context, &args).await?;
                 (id, "promoted in", client.promote_member(id).await?)
             }
         };
@@ -133,13 +132,11 @@ async fn add(context: &Context, args: &[String], peer_urls: &str, learner: bool)
     })
 }
 
-fn only(args: &[String]) -> Result<u64> {
-    let [id] = args else {
+async fn only(context: &Context, args: &[String]) -> Result<u64> {
+    let [member] = args else {
         return Err(CommandError::arguments("member ID is not provided"));
     };
-    member_id(id).map_err(|why| {
-        CommandError::arguments(format!("bad member ID arg ({why}), expecting ID in Hex"))
-    })
+    member_id(&context.client, member).await
 }
 
 fn urls(list: &str) -> Result<Vec<String>> {

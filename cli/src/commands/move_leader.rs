@@ -3,16 +3,17 @@
 use clap::Args;
 
 use crate::command_error::{CommandError, Result};
-use crate::context::{Context, member_id};
+use crate::context::Context;
+use crate::member_name::member_id;
 use crate::output::answer::Answer;
 
 /// Transfers the leadership to another member. The endpoints must include the leader
 #[derive(Args)]
 #[command(
-    after_help = "Example: keystead move-leader 8e9e05c52164694d --endpoints http://10.0.0.1:2379,http://10.0.0.2:2379"
+    after_help = "Example: keystead move-leader m2 --endpoints http://10.0.0.1:2379,http://10.0.0.2:2379"
 )]
 pub struct MoveLeader {
-    /// Member id of the new leader, in hexadecimal
+    /// Name or id of the new leader
     #[arg(value_name = "MEMBER", num_args = 0..)]
     args: Vec<String>,
 }
@@ -24,7 +25,7 @@ impl MoveLeader {
                 "move-leader command needs 1 argument",
             ));
         };
-        let to = member_id(target).map_err(CommandError::arguments)?;
+        let to = member_id(&context.client, target).await?;
         for endpoint in &context.endpoints {
             let client = context.at(endpoint)?;
             let status = client.status().await?;

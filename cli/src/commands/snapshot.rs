@@ -2,15 +2,18 @@
 //! any server, as in etcdutl.
 
 use std::ffi::OsString;
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use keystead_server::config::DEFAULT_PEER_URL;
+use keystead_server::snapshot::{Progress, RestoreError, Restored};
 use keystead_server::{Config, offline, snapshot};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
+use crate::etcdutl_texts::{digest_fault, log_restore};
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::answer::Answer;
@@ -214,13 +217,33 @@ pub async fn restore_member(program: &str, config: Config, what: snapshot::Resto
         _ => "etcd",
     };
     let (name, dir) = (config.name.clone(), config.data_dir.display().to_string());
-    let restored = with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?;
+    let restored = match program {
+        "etcdutl" => with_bar(move |progress| restore_as_etcdutl(&config, &what, progress)).await?,
+        _ => with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?,
+    };
     anstream::eprintln!(
         "Restored {} keys at revision {} to {dir}. Start the member with `{server} --name {name} --data-dir {dir}`",
         restored.keys,
         restored.revision
     );
     Ok(())
+}
+
+/// Restores, with etcdutl's log lines, and with its words before the cause of a refusal.
+fn restore_as_etcdutl(
+    config: &Config,
+    what: &snapshot::Restore,
+    progress: &Progress,
+) -> io::Result<Restored> {
+    let restored = snapshot::restore(config, what, progress).map_err(|error| {
+        let is_checked = matches!(error, RestoreError::File(_)) && !what.skip_hash_check;
+        match is_checked.then(|| digest_fault(&what.file)).flatten() {
+            Some(fault) => io::Error::other(format!("{fault}: {error}")),
+            None => io::Error::other(error),
+        }
+    })?;
+    log_restore(config, &what.file).map_err(io::Error::other)?;
+    Ok(restored)
 }
 
 impl NewMember {

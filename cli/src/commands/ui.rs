@@ -38,6 +38,12 @@ impl Ui {
             Err(StartError::Cluster(error)) => return Err(error.into()),
             Err(error) => return Err(CommandError::new(Exit::Error, error.to_string())),
         };
+        if let Some(failure) = ui.login_failure() {
+            let cause = &failure.message;
+            report(&format!(
+                "Warning: the login fails: {cause}. The page keeps trying; `keystead status` says what to do."
+            ));
+        }
         context.printer.line(ui.link())?;
         report("Open this link in a browser. Keep it to yourself: it acts with your credentials.");
         report(match self.allow_changes {

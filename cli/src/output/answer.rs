@@ -15,6 +15,7 @@ use keystead_proto::replication::{
 use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
 use keystead_server::tls::Validity;
+use keystead_status::Report;
 
 /// A result, with the arguments that its text repeats.
 pub enum Answer<'a> {
@@ -149,6 +150,8 @@ pub enum Answer<'a> {
     Service(&'a Service),
     /// The result of `services`.
     Services(&'a [Service]),
+    /// The result of `status`.
+    Verdict(&'a Report),
     /// The result of `standby status`.
     Standby(&'a StatusResponse),
     /// The result of `standby promote`.

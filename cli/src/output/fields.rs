@@ -188,6 +188,7 @@ pub(super) fn write(
         | Answer::Certificates(_)
         | Answer::Jobs(_)
         | Answer::Endpoints(_)
+        | Answer::Verdict(_)
         | Answer::Standby(_)
         | Answer::Promoted(_)
         | Answer::Demoted(_)

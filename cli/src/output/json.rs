@@ -132,6 +132,7 @@ pub(super) fn write(
         Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
         Answer::Service(service) => registry::entries_json(service),
         Answer::Services(services) => registry::services_json(services, printer.hex),
+        Answer::Verdict(report) => super::verdict::json(report),
         Answer::Standby(status) => standby::status_json(status),
         Answer::Promoted(promoted) => standby::promoted_json(promoted),
         Answer::Demoted(demoted) => standby::demoted_json(demoted),

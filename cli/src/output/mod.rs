@@ -16,6 +16,7 @@ mod registry;
 mod simple;
 mod standby;
 mod table;
+mod verdict;
 
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;

@@ -93,6 +93,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
         Answer::Service(service) => registry::entry_lines(out, service)?,
         Answer::Services(services) => registry::service_lines(out, services, printer.hex)?,
+        Answer::Verdict(report) => super::verdict::lines(out, printer, report)?,
         Answer::Standby(status) => standby::status_lines(out, status)?,
         Answer::Promoted(promoted) => standby::promoted_lines(out, promoted)?,
         Answer::Demoted(demoted) => standby::demoted_line(out, demoted)?,

@@ -25,6 +25,9 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Hashes(hashes) => member_tables::hashes(hashes),
         Answer::FileStatus(status) => member_tables::file_status(status),
         Answer::FileHash(hash) => member_tables::file_hash(hash),
+        Answer::Verdict(report) => {
+            return super::verdict::lines(out, printer, report).map(|()| Written::Yes);
+        }
         Answer::Backup(listing) => backup::rows(listing),
         Answer::Certificates(all) => super::certificates::rows(all),
         Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),

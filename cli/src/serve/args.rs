@@ -67,7 +67,9 @@ fn arg(name: &'static str, kind: Kind) -> Arg {
             .require_equals(true)
             .default_missing_value("true")
             .value_name("true|false"),
-        Kind::Text | Kind::List | Kind::Urls => arg.value_name("TEXT").allow_hyphen_values(true),
+        Kind::Text | Kind::Choice(_) | Kind::List | Kind::Urls => {
+            arg.value_name("TEXT").allow_hyphen_values(true)
+        }
         Kind::Unsigned | Kind::Integer => arg.value_name("N").allow_hyphen_values(true),
         Kind::Duration => arg.value_name("DURATION").allow_hyphen_values(true),
     }

@@ -56,6 +56,7 @@ fn other_value(flag: &Flag) -> String {
         (_, Kind::Switch) if value::switch(&flag.default_text()) == Ok(true) => "false",
         (_, Kind::Switch | Kind::Ignored) => "true",
         (_, Kind::Unsigned | Kind::Integer) => "7777",
+        (_, Kind::Choice(words)) => words[0],
         (_, Kind::Duration) => "7s",
         (_, Kind::Text | Kind::List) => "b",
     };

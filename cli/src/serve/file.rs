@@ -247,7 +247,7 @@ fn as_flag(kind: Kind, value: &Value) -> Option<String> {
             }
         }
         (Kind::Text, Value::Number(number)) if !number.is_f64() => Some(number.to_string()),
-        (Kind::Text | Kind::Urls, Value::String(text)) => Some(text.clone()),
+        (Kind::Text | Kind::Choice(_) | Kind::Urls, Value::String(text)) => Some(text.clone()),
         (Kind::List, Value::Array(texts)) => {
             let texts: Option<Vec<&str>> = texts.iter().map(Value::as_str).collect();
             Some(texts?.join(","))
@@ -279,7 +279,7 @@ fn old_switch(text: &str) -> Option<String> {
 
 fn expected_type(kind: Kind) -> &'static str {
     match kind {
-        Kind::Text | Kind::Urls | Kind::Ignored => "a string; put it in quotes",
+        Kind::Text | Kind::Choice(_) | Kind::Urls | Kind::Ignored => "a string; put it in quotes",
         Kind::List => "a list of strings",
         Kind::Switch => "true or false",
         Kind::Unsigned | Kind::Integer => "a whole number",

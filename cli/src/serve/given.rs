@@ -223,6 +223,10 @@ fn both(name: &str, one: &str, other: &str) -> Refusal {
 /// # Errors
 /// Go's message.
 pub fn check(name: &str, kind: Kind, text: &str, origin: Origin) -> Result<(), Refusal> {
+    // etcd does not check these in its configuration file.
+    if matches!((kind, origin), (Kind::Choice(_), Origin::File)) {
+        return Ok(());
+    }
     value::check(kind, text).map_err(|why| unreadable(name, kind, text, origin, &why))
 }
 

@@ -11,6 +11,8 @@ use crate::serve::url;
 pub enum Kind {
     /// Any text.
     Text,
+    /// One of these words, or several with commas between them.
+    Choice(&'static [&'static str]),
     /// Texts separated by commas. A list in the configuration file.
     List,
     /// `--flag`, `--flag=true` or `--flag=false`. As in Go's flag package, the value cannot be a
@@ -35,6 +37,13 @@ pub enum Kind {
 pub fn check(kind: Kind, text: &str) -> Result<(), String> {
     match kind {
         Kind::Text | Kind::List | Kind::Ignored => Ok(()),
+        Kind::Choice(words) => match text.split(',').find(|word| !words.contains(word)) {
+            Some(word) => Err(format!(
+                "invalid value {word:?}; use one of {}",
+                words.join(", ")
+            )),
+            None => Ok(()),
+        },
         Kind::Switch => switch(text).map(drop),
         Kind::Unsigned => unsigned(text).map(drop),
         Kind::Integer => integer(text).map(drop),

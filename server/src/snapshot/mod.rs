@@ -33,7 +33,7 @@ pub(crate) use difference::{Difference, DifferenceError};
 pub use file_error::{FileError, FileProblem};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};
-pub use restore::{Restore, RestoreError, Restored, check_member, restore};
+pub use restore::{Restore, RestoreError, Restored, check_member, initial_members, restore};
 pub(crate) use save::Snapshot;
 pub use status::{FileStatus, status};
 pub use unlinked_file::UnlinkedFile;

@@ -17,6 +17,7 @@ use std::thread;
 use bytes::Bytes;
 use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row};
+use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Timeline;
 use keystead_raft::first_applied_state;
 use keystead_state::timeline::is_fence;
@@ -136,6 +137,16 @@ pub fn check_member(config: &Config) -> Result<(), RestoreError> {
     check_log_dir(config)?;
     RestoredDir::begin(&config.data_dir, founding.identity)?;
     Ok(())
+}
+
+/// The id and the members of the cluster that a restore with `config` creates.
+///
+/// # Errors
+/// The initial cluster is invalid.
+pub fn initial_members(config: &Config) -> Result<(u64, Vec<Member>), RestoreError> {
+    let (_never, interrupted) = tokio::sync::watch::channel(false);
+    let founding = bootstrap::plan(&config.bootstrap(), &interrupted)?;
+    Ok((founding.identity.cluster_id, founding.initial_members))
 }
 
 /// Builds the store in `dir`. Returns what it has.

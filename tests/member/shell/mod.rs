@@ -6,6 +6,7 @@ mod mistakes;
 mod names;
 mod registry;
 mod running;
+mod status;
 mod supervisor;
 mod terminal;
 

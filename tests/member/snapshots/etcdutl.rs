@@ -16,6 +16,15 @@ use crate::conformance::requests::{compact, delete, get, put};
 /// The time limit of a command, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
+/// What scripts look for in the error output.
+const AWAITED: [&str; 5] = [
+    "added member",
+    "restored snapshot",
+    "finished defragmenting directory",
+    "Error: expected sha256",
+    "Error: snapshot missing hash",
+];
+
 /// The binary under another name.
 fn link(dir: &Path, name: &str) -> PathBuf {
     let link = dir.join(name);
@@ -80,6 +89,12 @@ async fn commands_print_what_those_of_etcdutl_print() {
     let etcdutl = link(ours, "etcdutl");
     fs::copy(theirs.join("own.db"), ours.join("etcd.db")).expect("a copy");
     fs::copy(theirs.join("own.db"), theirs.join("etcd.db")).expect("a copy");
+    for dir in [theirs, ours] {
+        let mut file = fs::read(dir.join("own.db")).expect("it was saved");
+        fs::write(dir.join("cut.db"), &file[..file.len() - 32]).expect("written");
+        file[..512].fill(0);
+        fs::write(dir.join("damaged.db"), file).expect("written");
+    }
     // The real `hashkv` writes to its file, so `snapshot` comes first.
     let mut lines = Vec::from(
         [
@@ -87,6 +102,10 @@ async fn commands_print_what_those_of_etcdutl_print() {
             "snap st etcd.db --write-out=table",
             "snapshot status",
             "snapshot restore none.db --data-dir none",
+            "--data-dir first snapshot restore own.db",
+            "snapshot --data-dir=second restore own.db",
+            "snapshot restore damaged.db --data-dir third",
+            "snapshot restore cut.db --data-dir fourth",
             "hashkv",
             "hashkv own.db own.db",
             "hashkv none.db",
@@ -116,6 +135,10 @@ async fn commands_print_what_those_of_etcdutl_print() {
             (found.0, &found.1),
             "{line}: {found:?}"
         );
+        for text in AWAITED {
+            let (real, own) = (expected.2.contains(text), found.2.contains(text));
+            assert_eq!(real, own, "{line}: {text}: {found:?}");
+        }
         if expected.2.contains("mvcc: ") {
             assert_eq!(expected.2, found.2, "{line}");
         }

@@ -15,6 +15,15 @@ const DEFRAG_DOES_NOT_BLOCK: &str = "defragmentation does not block requests";
 const DEFRAG_IS_AUTOMATIC: &str = "a member defragments while it serves; see --auto-defrag";
 const NO_MLOCK: &str = "memory is not locked, because the data is read through the page cache";
 
+const FALLBACKS: Kind = Kind::Choice(&["exit", "proxy"]);
+/// The stage `not-yet` asks for the store of etcd 2.
+const V2_STAGES: Kind = Kind::Choice(&[
+    "write-only",
+    "write-only-skip-check",
+    "write-only-drop-data",
+    "gone",
+]);
+
 pub const FLAGS: &[Flag] = &[
     no_effect("snapshot-count", Kind::Unsigned, NO_WAL_COUNT),
     no_effect("snapshot-catchup-entries", Kind::Unsigned, NO_WAL_COUNT),
@@ -72,8 +81,8 @@ pub const FLAGS: &[Flag] = &[
         NO_DOWNGRADE,
     ),
     no_effect("enable-pprof", Kind::Switch, NO_PPROF),
-    no_effect("discovery-fallback", Kind::Text, ETCD_IGNORES_IT),
-    no_effect("v2-deprecation", Kind::Text, ETCD_IGNORES_IT),
+    no_effect("discovery-fallback", FALLBACKS, ETCD_IGNORES_IT),
+    no_effect("v2-deprecation", V2_STAGES, ETCD_IGNORES_IT),
     no_effect("cluster-active-size", Kind::Ignored, ETCD_IGNORES_IT),
     no_effect("cluster-remove-delay", Kind::Ignored, ETCD_IGNORES_IT),
     no_effect("cluster-sync-interval", Kind::Ignored, ETCD_IGNORES_IT),

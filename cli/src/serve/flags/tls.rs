@@ -235,12 +235,12 @@ impl Side {
 pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     let data_dir = &config.data_dir;
     let listen_peer = &urls(given, "listen-peer-urls")?;
-    let listen_client = &[
+    let listen_calls = [
         urls(given, "listen-client-urls")?,
         urls(given, "listen-client-http-urls")?,
-        urls(given, "listen-metrics-urls")?,
     ]
     .concat();
+    let listen_client = &[listen_calls.clone(), urls(given, "listen-metrics-urls")?].concat();
     let protocols = protocols(given)?;
     let mut generated = Vec::new();
     let mut of = |side: &Side, listened: &[Url]| {
@@ -275,9 +275,11 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     let encrypted = |urls: &[Url]| urls.iter().find(|url| url.has_tls()).cloned();
     if let Some(url) = encrypted(listen_client) {
         if client.is_none() {
-            return Err(Refusal::Invalid(format!(
-                "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
-            )));
+            let needed = "TLS key/cert (--cert-file, --key-file) must be provided for";
+            return Err(Refusal::Invalid(match encrypted(&listen_calls) {
+                Some(url) => format!("{needed} client url {url} with HTTPS scheme"),
+                None => format!("client {needed} metrics secure url {url}"),
+            }));
         }
         check_http2(&protocols)?;
     }
