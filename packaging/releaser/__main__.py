@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from . import archives, jar, wheels
-from .cargo import LIBRARIES, Build
+from .cargo import LIBRARIES, Build, compile_for_host
 from .platforms import PLATFORMS, Platform
 from .project import LICENSES, TARGET, VERSION, ReleaseError, licenses, require, run
 
@@ -77,8 +77,9 @@ def release_server(build: Build, out: Path) -> None:
     notices = licenses([platform.triple], "keystead")
     if platform.system == "musl":
         notices += f"\n==== musl: MIT\n\n{musl_license()}"
-    archives.server(platform, binary, notices, out)
-    archives.debian(platform, binary, notices, out)
+    host_binary = binary if platform.runs_here() else compile_for_host()
+    archives.server(platform, binary, host_binary, notices, out)
+    archives.debian(platform, binary, host_binary, notices, out)
     wheels.server(platform, binary, notices, out)
 
 

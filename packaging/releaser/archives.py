@@ -9,17 +9,18 @@ from .platforms import Platform
 from .project import LICENSES, ROOT, VERSION, run, scratch
 
 
-def server(platform: Platform, binary: Path, notices: str, out: Path) -> None:
+def server(platform: Platform, binary: Path, host_binary: Path, notices: str, out: Path) -> None:
     with scratch() as work:
         tree = work / f"keystead-{VERSION}-{platform.name}"
         tree.mkdir()
         shutil.copy(binary, tree)
         shutil.copy(ROOT / "LICENSE", tree)
         (tree / LICENSES).write_text(notices, "utf-8")
+        run(ROOT / "packaging/manuals", host_binary, tree / "share")
         _pack(platform, tree, out)
 
 
-def debian(platform: Platform, binary: Path, notices: str, out: Path) -> None:
+def debian(platform: Platform, binary: Path, host_binary: Path, notices: str, out: Path) -> None:
     if platform.debian_architecture is None:
         return
     with scratch() as work:
@@ -27,6 +28,7 @@ def debian(platform: Platform, binary: Path, notices: str, out: Path) -> None:
         env = {
             "CARGO_TARGET_DIR": str(work),
             "DEB_HOST_ARCH": platform.debian_architecture,
+            "HOST_BINARY": str(host_binary),
             "NOTICES": str(work / LICENSES),
         }
         for package in run(ROOT / "packaging/debian/build", binary, env=env | platform.binutils()).splitlines():

@@ -15,6 +15,12 @@ from .project import TARGET, ReleaseError, run
 LIBRARIES = ("keystead-c", "keystead-kotlin", "keystead-python")
 
 
+def compile_for_host() -> Path:
+    """A binary that runs on this machine, to write the man pages and completions for a platform that does not."""
+    run("cargo", "build", "--locked", "--profile=quick", "--package=keystead")
+    return TARGET / "quick/keystead"
+
+
 @dataclass(frozen=True)
 class Build:
     platform: Platform

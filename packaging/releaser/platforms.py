@@ -37,6 +37,11 @@ class Platform:
             return {}
         return {tool.upper(): f"{processor}-linux-gnu-{tool}" for tool in ("ar", "ld", "objcopy", "strip")}
 
+    def runs_here(self) -> bool:
+        if self.system == "macos":
+            return (sys.platform, platform.machine()) == ("darwin", "arm64")
+        return self.has_server and self.triple.startswith(f"{platform.machine()}-")
+
     def obstacle(self) -> str | None:
         """Why this machine cannot build the platform."""
         if self.system != "macos" and sys.platform != "linux":

@@ -45,10 +45,49 @@ async fn abbreviations_keep_their_meaning_beside_newer_commands() {
         ("r -h", "role -h"),
         ("--user u u list -h", "user list -h"),
         ("se -h", "--hex serve -h"),
+        ("sta -h", "standby -h"),
+        ("ma -h", "make-mirror -h"),
         ("serv -h", "--hex serve -h"),
     ] {
         let expected = run(&keystead(), long).await;
         assert_eq!(run(&keystead(), short).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn bash_completes_the_values_of_options() {
+    let script = r#"source <("$0" completion bash); COMP_WORDS=(keystead "$@"); COMP_CWORD=$#
+                    _keystead keystead "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[*]}""#;
+    for (line, expected) in [
+        ("member list -w t", "table"),
+        ("get --sort-by V", "VALUE VERSION"),
+        ("get --prefix --li", "--limit"),
+        ("serve --log-level w", "warn"),
+    ] {
+        let mut bash = Command::new("bash");
+        bash.args(["-c", script]).arg(keystead());
+        let (_, offered, errors) = finish(bash.args(line.split(' '))).await;
+        assert_eq!(offered.trim(), expected, "{line}: {errors}");
+    }
+}
+
+#[tokio::test]
+async fn values_that_etcd_refuses_are_refused_in_its_words() {
+    const FREE: &str = "http://127.0.0.1:0";
+    for (flag, status, words) in [
+        ("--v2-deprecation=not-yet", 2, r#"invalid value "not-yet""#),
+        ("--discovery-fallback=stay", 2, r#"invalid value "stay""#),
+        (
+            "--listen-metrics-urls=https://127.0.0.1:0",
+            1,
+            "must be provided for metrics secure url",
+        ),
+    ] {
+        let line = format!(
+            "{flag} serve --listen-client-urls={FREE} --advertise-client-urls={FREE} --listen-peer-urls={FREE}"
+        );
+        let (code, _, errors) = run(&keystead(), &line).await;
+        assert!(code == status && errors.contains(words), "{code}: {errors}");
     }
 }
 
@@ -88,5 +127,15 @@ async fn only_the_second_debian_package_takes_the_place_of_etcd() {
             let (_, output, _) = run(&root.join(names).join(name), line).await;
             assert!(output.starts_with(&format!("{name} ")), "{output}");
         }
+    }
+    for file in [
+        "man/man1/keystead.1.gz",
+        "man/man1/keystead-serve.1.gz",
+        "man/man1/keystead-member-remove.1.gz",
+        "bash-completion/completions/keystead",
+        "zsh/vendor-completions/_keystead",
+        "fish/vendor_completions.d/keystead.fish",
+    ] {
+        assert!(root.join("usr/share").join(file).is_file(), "{file}");
     }
 }
