@@ -51,7 +51,9 @@ export class Cluster {
       cluster.members.push({ name: `m${number}`, url, peerUrl: `http://127.0.0.1:${await freePort()}` });
     }
     cluster.members.forEach((member) => cluster.launch(member));
-    await eventually(() => cluster.run("endpoint", "health"));
+    // A standby refuses the read of a health check.
+    const isStandby = flags.some((flag) => flag.startsWith("--standby-of"));
+    await eventually(() => cluster.run("endpoint", isStandby ? "status" : "health"));
     return cluster;
   }
 

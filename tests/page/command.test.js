@@ -119,6 +119,9 @@ for (const kind of KINDS) {
       });
     }
 
+    const verdict = await cluster.insist("status", `--endpoints=${first.url}`);
+    assert.equal(verdict.match(new RegExp(` up .* ${kind} \\d`, "g"))?.length, 3, verdict);
+
     // One of the two has the connection when it is killed.
     for (const member of [first, second]) {
       const { ID } = members.find(({ name }) => name === member.name) ?? assert.fail();

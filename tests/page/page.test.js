@@ -6,6 +6,7 @@ import { join } from "node:path";
 
 import { COMMAND, COMMAND_ON_ETCD, MEMBER, allowChanges, confirm, goTo, logIn, press } from "./browser.js";
 import { region, scenario, settle, shows } from "./browser.js";
+import { Cluster } from "./cluster.js";
 import { Program, eventually, findProgram, freePort, skip } from "./programs.js";
 import { send } from "./requests.js";
 
@@ -140,6 +141,93 @@ scenario("members die, and the page heals without a reload", { size: 3, failsReq
   await page.getByRole("alert").first().waitFor({ state: "hidden" });
 });
 
+scenario(
+  "without a quorum, views show what the member has",
+  { size: 2, inShortRun: 1, failsRequests: true },
+  async (visit) => {
+    const { cluster } = visit;
+    const lease = await cluster.grant();
+    await cluster.ensure("put", `report/${BigInt(`0x${lease}`).toString(16)}`, "", `--lease=${lease}`);
+    await cluster.put(
+      "__jobs/nightly",
+      JSON.stringify({ host: "h", program: "p", pid: 1, since: 1, every_secs: 60, alive: 7 }),
+    );
+    await cluster.kill(cluster.members[1]);
+    const page = await visit.open("cluster");
+    await shows(health(page), /There is no leader.*m2 is down, and a quorum needs 2/);
+    for (const [view, text] of Object.entries({
+      Locks: "Holder",
+      Jobs: "whether it still runs",
+      Leases: /Unknown.*report/,
+      Users: "only the leader",
+    })) {
+      await goTo(page, view);
+      await shows(page.getByRole("main"), text);
+      await shows(page.getByRole("alert"), "knows no leader");
+    }
+  },
+);
+
+scenario(
+  "without a quorum, a lent password fails with its cause",
+  { ways: [COMMAND, COMMAND_ON_ETCD], size: 2, inShortRun: 0, failsRequests: true },
+  async (visit) => {
+    const { cluster } = visit;
+    await cluster.enableAuthentication();
+    await cluster.kill(cluster.members[1]);
+    await eventually(() => assert.rejects(cluster.run("get", "k", "--command-timeout=2s"), /no leader/));
+    const command = cluster.command("ui");
+    const page = await visit.openAt(await command.firstLine());
+    await shows(page.getByRole("alert"), "There is no leader, so logins");
+    assert.match(command.stderr, /the login fails: etcdserver: no leader/);
+  },
+);
+
+scenario(
+  "a standby says what it is, and that its source is gone",
+  { ways: [MEMBER], failsRequests: true },
+  async (visit) => {
+    const source = visit.cluster;
+    await source.put("color", "red");
+    const standby = await Cluster.start(source.t, "Keystead", { flags: [`--standby-of=${source.members[0].url}`] });
+    assert.ok(standby);
+    const page = await visit.openAt(`${standby.members[0].url}/ui/`);
+    await shows(health(page), "This standby follows its source");
+    await shows(memberRow(page, "m1"), /Keystead \d/);
+    assert.ok(await page.getByRole("switch", { name: "Allow changes" }).isDisabled());
+    await source.kill(source.members[0]);
+    await shows(health(page), "This standby does not follow its source");
+    await assert.rejects(standby.run("status"));
+    await goTo(page, "Keys");
+    await shows(page.getByRole("tree"), "color");
+    await page.getByText("This is a standby").waitFor();
+  },
+);
+
+scenario("CRLF is shown and kept, and a Secret is hidden until a click", { ways: [MEMBER] }, async (visit) => {
+  const { cluster } = visit;
+  await cluster.put("win.ini", "[db]\r\nhost=a\r\n");
+  await cluster.put("token", JSON.stringify({ apiVersion: "v1", kind: "Secret", data: { password: "aHVudGVy" } }));
+  const page = await visit.open("keys?key=win.ini");
+  await page.locator('[data-label="CR"]').first().waitFor();
+  await allowChanges(page);
+  await press(page, "Edit");
+  await page.getByRole("textbox", { name: "Value" }).fill("[db]\nhost=b\n");
+  await confirm(page, "Save");
+  assert.equal(await cluster.value("win.ini"), "[db]\r\nhost=b\r\n");
+
+  for (const tab of ["&tab=history", ""]) {
+    await page.evaluate((hash) => (location.hash = hash), `#/keys?key=token${tab}`);
+    await shows(region(page, "Key"), "is hidden");
+    assert.doesNotMatch(await page.content(), /aHVudGVy/);
+  }
+  await press(page, "Show the secret");
+  await shows(region(page, "Key"), "aHVudGVy");
+  await page.getByRole("treeitem", { name: "win.ini" }).click();
+  await page.getByRole("treeitem", { name: "token" }).click();
+  await shows(region(page, "Key"), "is hidden");
+});
+
 scenario("two people edit one key", {}, async (visit) => {
   const { cluster } = visit;
   await cluster.put("color", "red");
@@ -228,6 +316,10 @@ scenario("a restricted user logs in, and the login expires", { tls: "server", fa
   await shows(region(page, "Key"), "green");
   await goTo(page, "Cluster");
   await shows(health(page), "All is well");
+  for (const view of ["Locks", "Services", "Jobs"]) {
+    await goTo(page, view);
+    await shows(page.getByRole("main"), /may read only some keys.*This user sees no/);
+  }
 });
 
 scenario(

@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { fromPrintable, fromText, printable, toText } from "../web/formats/bytes.js";
 import { diff, legible } from "../web/formats/diff.js";
 import { fromHex, toHex } from "../web/formats/hex.js";
+import { revealed } from "../web/formats/hidden.js";
 import { parseJson, parseObject } from "../web/formats/json.js";
 import { Metrics } from "../web/formats/prometheus.js";
 import { duration, hexId, size } from "../web/formats/units.js";
@@ -26,11 +27,36 @@ test("a key is written as one line from which its bytes can be read again", () =
     ["a\n\0\xff", "a\\x0a\\x00\\xff"],
     ["C:\\dir\\x41", "C:\\dir\\x5cx41"],
     ["\\\xff", "\\\\xff"],
+    [" a b/ c  d ", "\\x20a b/\\x20c\\x20\\x20d\\x20"],
+    [fromText("a\u00a0\u3164"), "a\\xc2\\xa0\\xe3\\x85\\xa4"],
     [fromText("\u202etxt"), "\\xe2\\x80\\xaetxt"],
   ]) {
     assert.equal(printable(key), text);
     assert.equal(fromPrintable(text), key);
   }
+});
+
+test("what hides in a line gets a label, and the line keeps its text", () => {
+  for (const [line, shown] of [
+    ["a b\tc", "a b\tc"],
+    ["\u2764\ufe0f\u200d\u{1f525}", "\u2764\ufe0f\u200d\u{1f525}"],
+    ["\ufeffa \t\r", "[BOM]a[·→][CR]"],
+    ["a\u00a0b\u202ec\u{e0041}", "a[NBSP]b[U+202E]c[U+E0041]"],
+  ]) {
+    assert.equal(
+      revealed(line)
+        .map(({ text, label }) => (label ? `[${label}]` : text))
+        .join(""),
+      shown,
+    );
+  }
+  const many = "a\u200b".repeat(1000);
+  assert.equal(
+    revealed(many)
+      .map(({ text }) => text)
+      .join(""),
+    many,
+  );
 });
 
 test("editing keeps every byte, as text and as hex", () => {

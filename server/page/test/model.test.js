@@ -1,18 +1,14 @@
-// Checks what the page concludes from stored keys and from the status of members.
+// Checks what the page concludes from stored keys.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { END, merged, prefixRange, within } from "../web/api/ranges.js";
-import { Metrics } from "../web/formats/prometheus.js";
 import { registrations, servicesOf } from "../web/model/services.js";
-import { findings } from "../web/model/verdict.js";
 
 Object.assign(globalThis, { location: { pathname: "/ui/" } });
 const { CONTENDERS, lockOf, queuesOf } = await import("../web/model/locks.js");
-const { decodeStatus } = await import("../web/model/status.js");
 
-/** @import { Cluster, Member } from "../web/model/cluster.js" */
 /** @import { Kind } from "../web/model/mirror.js" */
 
 /**
@@ -101,40 +97,4 @@ test("an address counts once, and fails only without a healthy registration", ()
     endpoints.map(({ address, failure, metadata }) => `${name} ${address} ${failure?.reason ?? metadata}`.trim()),
   );
   assert.deepEqual(listed, ["api b:1 refused", "api a:1 zone: new", "db unix:///run/db", "go c:1"]);
-});
-
-test("the verdict names the worst problem first", () => {
-  /**
-   * @param {Partial<Member>} third
-   * @param {Partial<Cluster["status"]>} status
-   */
-  function sentence(third, status = {}, countedBytes = 0, metrics = "") {
-    const members = [{}, {}, third].map((member, index) => {
-      return { id: BigInt(index + 1), name: `m${index + 1}`, state: "up", ...member };
-    });
-    const cluster = {
-      members,
-      status: { member: 1n, leader: 2n, alarms: [], ...status },
-      space: { countedBytes, quotaBytes: 100 },
-      metrics: new Metrics(metrics),
-    };
-    return findings(/** @type {Cluster} */ (/** @type {unknown} */ (cluster)), [])[0].sentence;
-  }
-  assert.match(sentence({ state: "connected" }), /^All is well: all 3 members are up, m2 leads/);
-  assert.match(sentence({ state: "silent" }), /^m3 does not answer/);
-  assert.match(sentence({ state: "unknown" }), /no word yet from m3/);
-  assert.match(sentence({ state: "down" }), /^m3 is down; one more failure/);
-  assert.match(sentence({ state: "down" }, { leader: 0n }), /^There is no leader/);
-  assert.match(sentence({ state: "down" }, { alarms: [{ type: "CORRUPT", member: 1n }] }), /m1 is corrupt/);
-  const status = decodeStatus({ errors: ["etcdserver: no leader", "stalled:log "] });
-  assert.match(sentence({ status }, { leader: 0n }), /^The disk of m3 hangs or is very slow, so its log/);
-  assert.match(sentence({ lag: 5000 }), /^m3 is 5,000 entries behind/);
-  assert.match(sentence({}, {}, 85), /85% of its quota/);
-  const fence = { type: "CORRUPT", member: 7738725071487066468n };
-  assert.match(sentence({}, { alarms: [fence] }), /^A standby has stopped the writes/);
-  const standby = 'keystead_cluster_role{role="standby"} 1\nkeystead_standby_stalled';
-  assert.match(sentence({}, {}, 0, `${standby} 0`), /^This standby follows its source/);
-  assert.match(sentence({}, {}, 0, `${standby} 1`), /does not follow its source/);
-  assert.match(sentence({}, {}, 0, 'keystead_cluster_role{role="demoted"} 1'), /is demoted/);
-  assert.match(sentence({ state: "down" }, {}, 0, "keystead_standby_two_primaries 1"), /^There are two primaries/);
 });

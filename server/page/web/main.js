@@ -14,6 +14,7 @@ import { route } from "./dom/route.js";
 import { page } from "./views/page.js";
 import { handleShortcut } from "./views/shortcuts.js";
 import { dismissDialog, hasDraft } from "./widgets/dialog.js";
+import { hideSecret } from "./widgets/secret.js";
 import { applyTheme } from "./widgets/theme.js";
 
 /** Ages and countdowns are shown in whole seconds. */
@@ -29,7 +30,10 @@ startDrawing(() => {
 
 addEventListener("hashchange", ({ oldURL }) => {
   dismissDialog();
-  if (subject(new URL(oldURL).hash) !== subject(location.hash)) scrollTo(0, 0);
+  if (subject(new URL(oldURL).hash) !== subject(location.hash)) {
+    scrollTo(0, 0);
+    hideSecret();
+  }
   redraw();
 });
 addEventListener("beforeunload", (event) => {

@@ -22,7 +22,7 @@ const PARALLEL_CALLS = 3;
 /** A call that failed. */
 export class CallError extends Error {
   /**
-   * @param {"unavailable" | "login" | "denied" | "compacted" | "too large" | "refused"} kind
+   * @param {"unavailable" | "login" | "denied" | "compacted" | "too large" | "role" | "refused"} kind
    * @param {string} message
    */
   constructor(kind, message) {
@@ -176,6 +176,8 @@ function refusal(status, body) {
     return new CallError("login", message);
   }
   if (message.includes("has been compacted")) return new CallError("compacted", message);
+  // Learners, standbys and demoted clusters all refuse with this text.
+  if (message.includes("rpc not supported for learner")) return new CallError("role", message);
   if (message.includes("larger than max")) return new CallError("too large", message);
   // Without a message, the refusal comes from a guard or a proxy, and not from the user's roles.
   if (status === 403 && told) return new CallError("denied", message);

@@ -43,6 +43,7 @@ export interface StatusResponse {
   dbSize?: string;
   dbSizeInUse?: string;
   dbSizeQuota?: string;
+  isLearner?: boolean;
   errors?: string[];
 }
 

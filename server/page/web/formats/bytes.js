@@ -6,8 +6,18 @@
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
-/** Characters that are invisible, or that reorder the text around them. */
-const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+/** Characters that are invisible, that reorder the text around them, or that pass for a plain space. */
+const INVISIBLE = /[\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}\u2800]|[^\P{Z} \u3000]/u;
+
+/** Emoji, and words in some scripts, are written with such characters. */
+const IN_EMOJI = /(?<=\p{Extended_Pictographic}\p{Emoji_Modifier}?\ufe0f?)\u200d|(?<=\p{Extended_Pictographic})\ufe0f/u;
+const IN_WORD = /(?<=[\p{Script=Arabic}\p{Script=Devanagari}])(?:\u200c|\u200d)/u;
+
+/** One character that the eye misses. */
+export const UNSEEN = new RegExp(`(?!${IN_EMOJI.source}|${IN_WORD.source})(?:${INVISIBLE.source})`, "u");
+
+/** In a name, a space also hides at either end of a part, and beside another one. */
+const UNSEEN_IN_NAME = new RegExp(`${UNSEEN.source}|(?<=^|[/ ]) | (?=$|[/ ])`, "gu");
 
 /** @param {Bytes} bytes */
 export function toArray(bytes) {
@@ -45,7 +55,7 @@ export function toText(bytes) {
 export function printable(bytes) {
   const unambiguous = bytes.replace(/\\(?=x[0-9a-f]{2})/g, escaped);
   const text = toText(unambiguous) ?? unambiguous.replace(/[\x80-\xff]/g, escaped);
-  return text.replace(INVISIBLE, (character) => escaped(fromText(character)));
+  return text.replace(UNSEEN_IN_NAME, (character) => escaped(fromText(character)));
 }
 
 /**

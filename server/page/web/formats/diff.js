@@ -1,6 +1,6 @@
 // Compares two texts line by line.
 
-import { escaped, fromText, sharedLength } from "./bytes.js";
+import { escaped, fromText, sharedLength, UNSEEN } from "./bytes.js";
 
 /** @typedef {{ change: "same" | "added" | "removed" | "skipped", text: string }} DiffLine */
 
@@ -13,8 +13,8 @@ const MAX_CELLS = 4_000_000;
 /** The characters that are kept before the first difference in a line that is cut. */
 const CONTEXT_CHARACTERS = 40;
 
-/** Control characters other than the tab, and blanks at the end of a line. */
-const UNSEEN = /[^\P{Cc}\t]|[\p{Cf}\p{Zl}\p{Zp}]|[ \t]$/gu;
+/** Unseen characters other than the tab, and blanks at the end of a line. */
+const UNSEEN_IN_LINE = new RegExp(`(?!\\t)(?:${UNSEEN.source})|[ \\t]$`, "gu");
 
 /**
  * The changed lines with their context. One line that is `skipped` stands for each run of other lines.
@@ -49,7 +49,7 @@ export function legible(lines, count, width) {
     const first = isChanged && text.length > width ? sharedLength(text, counterpart(lines, index)) : 0;
     const start = Math.max(0, first - CONTEXT_CHARACTERS);
     const cut = `${start > 0 ? "…" : ""}${text.slice(start, start + width)}${start + width < text.length ? "…" : ""}`;
-    return { change, text: isChanged ? cut.replace(UNSEEN, (unseen) => escaped(fromText(unseen))) : cut };
+    return { change, text: isChanged ? cut.replace(UNSEEN_IN_LINE, (unseen) => escaped(fromText(unseen))) : cut };
   });
 }
 

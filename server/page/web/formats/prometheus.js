@@ -24,6 +24,19 @@ export class Metrics {
   }
 
   /**
+   * The samples of a family, each with its labels by name.
+   * @param {string} name
+   */
+  samples(name) {
+    const unescaped = (/** @type {string} */ text) =>
+      text.replace(/\\./g, (escape) => (escape === "\\n" ? "\n" : escape.slice(1)));
+    return (this.#samples.get(name) ?? []).map(({ labels, value }) => {
+      const pairs = labels.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g);
+      return { labels: new Map(Array.from(pairs, ([, label, text = ""]) => [label, unescaped(text)])), value };
+    });
+  }
+
+  /**
    * Estimates a quantile of what a histogram has observed since `earlier`, as Prometheus does. Undefined if it has
    * observed nothing.
    * @param {string} name

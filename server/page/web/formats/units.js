@@ -2,6 +2,15 @@
 
 const grouped = new Intl.NumberFormat("en");
 const rounded = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const conjunction = new Intl.ListFormat("en-GB");
+
+/**
+ * As in "m1, m2 and m3".
+ * @param {Iterable<string>} items
+ */
+export function list(items) {
+  return conjunction.format(items);
+}
 
 /** @param {number | bigint} value */
 export function number(value) {

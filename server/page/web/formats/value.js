@@ -42,6 +42,8 @@ export class Value {
 
     /** The kind of a Kubernetes object. */
     this.kind = kindOf(bytes, this.#document);
+    /** Whether it is a Secret of Kubernetes. The key decides for one that cannot be decoded, unless it is encrypted. */
+    this.isSecret = this.kind ? this.kind === "Secret (v1)" : key.startsWith("/registry/secrets/");
     const isYaml = this.#text !== undefined && (/\.ya?ml$/.test(key) || /^[\w.-]+:( .*)?\n/m.test(this.#text));
     /** @type {Format[]} */
     this.formats = this.#document

@@ -5,6 +5,7 @@ import { call, callEach, ignore, readContext } from "../api/gateway.js";
 import { checkReadable } from "../api/kv.js";
 import { ALL_KEYS, decodeRange, merged } from "../api/ranges.js";
 import { session } from "../api/session.js";
+import { reachesLeader } from "./status.js";
 
 /** @import { Range } from "../api/ranges.js" */
 /** @import { Context } from "../api/wire.d.ts" */
@@ -26,11 +27,19 @@ export const accessSource = {
     const [context, readsAll] = await Promise.all([
       // The context is read once, because it belongs to the content security policy of this document.
       previous?.context ?? readContext(signal),
-      checkReadable(ALL_KEYS, signal).catch(ignore("denied")),
+      // A member that serves no keys to any user, such as that of a demoted cluster, must still show its state.
+      checkReadable(ALL_KEYS, signal)
+        .catch(ignore("role"))
+        .then(() => true, ignore("denied")),
     ]);
     const user = session.login?.user ?? context.lent?.user ?? undefined;
-    const readable = readsAll || user === undefined ? [ALL_KEYS] : await readableBy(user, signal);
-    return { context, user, readable, isLimited: !readsAll };
+    const isLimited = !readsAll;
+    if (!isLimited || user === undefined) return { context, user, readable: [ALL_KEYS], isLimited };
+    // While the user's roles cannot be read, each read shows whether it is allowed.
+    const readable = (await reachesLeader(signal))
+      ? await readableBy(user, signal)
+      : (previous?.readable ?? [ALL_KEYS]);
+    return { context, user, readable, isLimited };
   },
   outdated: POLL_MS,
 };

@@ -1,6 +1,6 @@
-// Reads the members, the status of each, and the metrics of the one that answers the page.
+// Reads the members, and the status and the metrics of each.
 
-import { authorization, call, fetchText, post } from "../api/gateway.js";
+import { authorization, call, fetchText, ignore, post } from "../api/gateway.js";
 import { ascending } from "../api/ranges.js";
 import { session } from "../api/session.js";
 import { Metrics } from "../formats/prometheus.js";
@@ -20,16 +20,22 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
  * @property {"asking" | "up" | "connected" | "silent" | "down" | "unstarted" | "unknown"} state A member that does not
  *   answer the page while its peers reach it is `connected`, or `silent` if the page should be able to reach it too.
  * @property {Status | undefined} [status]
+ * @property {Metrics | undefined} [metrics]
+ * @property {number | undefined} [metricsTimeMs] When they were read.
  * @property {number | undefined} [lag] How many committed entries it has not applied.
  */
 /**
  * @typedef {object} Cluster
  * @property {Status} status Of the member that answers the page.
  * @property {Member[]} members
- * @property {Metrics | undefined} metrics
+ * @property {Metrics | undefined} metrics Of that member too.
+ * @property {boolean} isComplete False while the first answers are awaited.
  * @property {{ usedBytes: number, fileBytes: number, countedBytes: number, quotaBytes: number }} space Of the fullest
  *   member. The quota is 0 or less if there is none.
  */
+
+/** Only the metrics of the member that answers the page feed its charts, so the others are read less often. */
+const OTHER_METRICS_POLL_MS = 10_000;
 
 /**
  * @param {Context} context
@@ -38,23 +44,26 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
 export function clusterSource(context) {
   return {
     async load({ signal, previous, publish }) {
-      const [answer, listed] = await Promise.all([call("maintenance/status", {}, signal), readMembers(signal)]);
-      const status = decodeStatus(answer);
+      const status = decodeStatus(await call("maintenance/status", {}, signal));
+      const listed = await readMembers(status, signal);
       const asked = listed.map((member) => (member.id === status.member ? answering(member, status) : member));
       // A dead member takes seconds to fail, and the first screen does not wait for it.
-      if (!previous) publish(assemble(status, asked, undefined));
+      if (!previous) publish(assemble(status, asked, undefined, false));
       const limited = AbortSignal.any([signal, AbortSignal.timeout(STATUS_TIMEOUT_MS)]);
+      const earlier = (/** @type {bigint} */ id) => previous?.members.find((member) => member.id === id);
       const [metrics, ...members] = await Promise.all([
-        readMetrics(context, status.member, limited),
-        ...asked.map((member) => ask(context, member, limited)),
+        readMetrics(context.server === "command" ? `../members/${status.member}/` : "../", limited),
+        ...asked.map((member) => ask(context, member, earlier(member.id), limited)),
       ]);
+      if (metrics) recordRates(status.member, metrics);
       const reachesOthers = members.some(({ id, state }) => state === "up" && id !== status.member);
       /** @type {Member[]} */
       const judged = members.map((member) => {
+        if (member.id === status.member) return { ...member, metrics };
         if (member.state !== "asking") return member;
         const state = stateByPeers(context, member.id, status, metrics);
         // A frozen process keeps its connections open.
-        const before = previous?.members.find(({ id }) => id === member.id)?.state;
+        const before = earlier(member.id)?.state;
         const hasRoute = reachesOthers || before === "up" || before === "silent";
         return { ...member, state: hasRoute && state !== "down" ? "silent" : state };
       });
@@ -65,11 +74,15 @@ export function clusterSource(context) {
 }
 
 /**
+ * A learner lists no members, so it stands alone.
+ * @param {Status} own
  * @param {AbortSignal} signal
  * @returns {Promise<Member[]>}
  */
-async function readMembers(signal) {
-  const { members = [] } = await call("cluster/member/list", {}, signal);
+async function readMembers(own, signal) {
+  const list = own.isLearner ? undefined : await call("cluster/member/list", {}, signal).catch(ignore("role"));
+  if (!list) return [{ id: own.member, name: hexId(own.member), urls: [], isLearner: true, state: "asking" }];
+  const { members = [] } = list;
   /** @type {Member[]} */
   const decoded = members.map(({ ID, name, clientURLs = [], isLearner = false }) => ({
     id: BigInt(ID),
@@ -82,33 +95,34 @@ async function readMembers(signal) {
 }
 
 /**
- * @param {Context} context
- * @param {bigint} member
+ * @param {string} base
  * @param {AbortSignal} signal
  */
-async function readMetrics(context, member, signal) {
-  const base = context.server === "command" ? `../members/${member}/` : "../";
-  const text = await fetchText(`${base}metrics`, signal, { headers: authorization(session.login?.token) }).catch(
+function readMetrics(base, signal) {
+  return fetchText(`${base}metrics`, signal, { headers: authorization(session.login?.token) }).then(
+    (text) => new Metrics(text),
     () => undefined,
   );
-  if (text === undefined) return undefined;
-  const metrics = new Metrics(text);
-  recordRates(member, metrics);
-  return metrics;
 }
 
 /**
  * @param {Context} context
  * @param {Member} member
+ * @param {Member | undefined} before
  * @param {AbortSignal} signal
+ * @returns {Promise<Member>}
  */
-async function ask(context, member, signal) {
+async function ask(context, member, before, signal) {
   if (member.state !== "asking") return member;
   for (const base of basesOf(context, member)) {
     const answer = post(base, "maintenance/status", {}, { signal, token: session.login?.token });
     const status = await answer.then(decodeStatus, () => undefined);
     // Seen from the browser, an address such as localhost may lead to another server.
-    if (status?.member === member.id) return answering(member, status);
+    if (status?.member !== member.id) continue;
+    const { metrics, metricsTimeMs = 0 } = before ?? {};
+    if (Date.now() - metricsTimeMs < OTHER_METRICS_POLL_MS)
+      return { ...answering(member, status), metrics, metricsTimeMs };
+    return { ...answering(member, status), metrics: await readMetrics(base, signal), metricsTimeMs: Date.now() };
   }
   return member;
 }
@@ -159,7 +173,7 @@ function stateByPeers(context, id, own, metrics) {
  * @param {Metrics | undefined} metrics
  * @returns {Cluster}
  */
-function assemble(status, members, metrics) {
+export function assemble(status, members, metrics, isComplete = true) {
   const statuses = members.flatMap((member) => member.status ?? []);
   // The other members were asked later, so entries that were committed meanwhile do not count as lag.
   const leader = statuses.find(({ member }) => member === status.leader) ?? status;
@@ -172,6 +186,7 @@ function assemble(status, members, metrics) {
     status,
     members: members.map((member) => ({ ...member, lag: member.status && lagOf(member.status) })),
     metrics,
+    isComplete,
     space: { usedBytes, fileBytes, countedBytes, quotaBytes },
   };
 }
@@ -179,4 +194,15 @@ function assemble(status, members, metrics) {
 /** @param {Metrics} metrics */
 export function isKeystead(metrics) {
   return metrics.sum("keystead_cluster_format") !== undefined;
+}
+
+/**
+ * The product with its own version, as in "Keystead 0.1.0". Unknown without metrics, because the status of Keystead has
+ * a version of etcd.
+ * @param {Member} member
+ */
+export function releaseOf({ metrics, status }) {
+  if (!metrics || !status) return undefined;
+  const version = metrics.samples("keystead_build_info")[0]?.labels.get("version");
+  return version ? `Keystead ${version}` : isKeystead(metrics) ? "Keystead" : `etcd ${status.version}`;
 }

@@ -8,6 +8,7 @@ import { sleep } from "../dom/live.js";
 import { parseObject } from "../formats/json.js";
 import { readLease } from "./leases.js";
 import { decodeProcess } from "./process.js";
+import { reachesLeader } from "./status.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Range } from "../api/ranges.js" */
@@ -21,7 +22,8 @@ import { decodeProcess } from "./process.js";
  * @property {Process} process
  * @property {number} everySecs
  * @property {number | undefined} tickSecs
- * @property {"running" | "succeeded" | "failed" | "died"} state
+ * @property {"running" | "started" | "succeeded" | "failed" | "died"} state A job is only `started` if it has no result and its
+ *   lease cannot be read.
  * @property {{ exitCode: number, tookSecs: number, output: string } | undefined} result
  */
 
@@ -44,11 +46,14 @@ export function jobsSource(readable, namespace) {
       const entries = [];
       while (!pager.done && entries.length < MAX_JOBS)
         entries.push(...(await pager.next(signal, MAX_JOBS - entries.length)));
-      const jobs = await callEach(entries, (entry) => readJob(entry, prefix, signal));
+      const asksLeases = await reachesLeader(signal);
+      const jobs = await callEach(entries, (entry) => readJob(entry, prefix, asksLeases, signal));
       return { jobs: jobs.filter((job) => job !== undefined), isCut: !pager.done, revision: pager.revision };
     },
     outdated({ jobs, revision }, { signal }) {
-      const polls = jobs.some(({ state }) => state === "running") ? [sleep(POLL_MS, signal)] : [];
+      const polls = jobs.some(({ state }) => state === "running" || state === "started")
+        ? [sleep(POLL_MS, signal)]
+        : [];
       return Promise.race([watch(ranges, revision, signal), ...polls]);
     },
   };
@@ -57,16 +62,18 @@ export function jobsSource(readable, namespace) {
 /**
  * @param {KeyValue} entry
  * @param {Bytes} prefix
+ * @param {boolean} asksLeases
  * @param {AbortSignal} signal
  * @returns {Promise<Job | undefined>}
  */
-async function readJob({ key, value }, prefix, signal) {
+async function readJob({ key, value }, prefix, asksLeases, signal) {
   const record = parseObject(value);
   const [process, everySecs, alive] = [decodeProcess(record), record?.number("every_secs"), record?.int64("alive")];
   if (!process || everySecs === undefined || alive === undefined) return undefined;
   const tickSecs = record?.object("ticks")?.number("last");
   const job = { key, name: key.slice(prefix.length), process, everySecs, tickSecs };
   const ending = record?.object("result");
+  if (!ending && !asksLeases) return { ...job, state: "started", result: undefined };
   if (!ending) return { ...job, state: (await readLease(alive, signal)) ? "running" : "died", result: undefined };
   const result = {
     exitCode: ending.number("exit_code") ?? 0,

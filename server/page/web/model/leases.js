@@ -3,6 +3,8 @@
 import { call, callEach, ignore } from "../api/gateway.js";
 import { Pager } from "../api/pager.js";
 import { ascending } from "../api/ranges.js";
+import { groupBy } from "./group.js";
+import { reachesLeader } from "./status.js";
 
 /** @import { Range } from "../api/ranges.js" */
 /** @import { Source } from "../dom/live.js" */
@@ -10,8 +12,8 @@ import { ascending } from "../api/ranges.js";
 /**
  * @typedef {object} Lease
  * @property {bigint} id
- * @property {number} grantedSecs
- * @property {number} expiresMs When it ends unless it is renewed, by the browser's clock.
+ * @property {{ grantedSecs: number, expiresMs: number } | undefined} time It ends then, by the browser's clock, unless it
+ *   is renewed. Undefined if the member cannot tell.
  * @property {Bytes[] | undefined} keys Undefined if the user may not read all of them.
  */
 
@@ -40,27 +42,33 @@ export async function readLease(id, signal) {
   const remainingSecs = Number(answer.TTL ?? 0);
   if (remainingSecs < 0) return undefined;
   const keys = withKeys && (withKeys.keys ?? []).map((key) => atob(key)).sort(ascending);
-  return { id, grantedSecs: Number(answer.grantedTTL ?? 0), expiresMs: Date.now() + remainingSecs * 1000, keys };
+  const time = { grantedSecs: Number(answer.grantedTTL ?? 0), expiresMs: Date.now() + remainingSecs * 1000 };
+  return { id, time, keys };
 }
 
 /**
  * @param {Range[]} readable
  * @param {number} page Counts from 0. The last page stands in for those beyond it.
- * @returns {Source<{ leases: Lease[], total: number, page: number, isAll: boolean }>}
+ * @returns {Source<{ leases: Lease[], total: number, page: number, isAll: boolean, hasTimes: boolean }>}
  */
 export function leasePageSource(readable, page) {
   return {
     async load({ signal }) {
-      const all = await listLeases(signal).catch(ignore("denied"));
-      const ids = all ?? (await leasesOfKeys(readable, signal));
+      const hasTimes = await reachesLeader(signal);
+      const all = hasTimes ? await listLeases(signal).catch(ignore("denied")) : undefined;
+      const ofKeys = all ? [] : await leasesOfKeys(readable, signal);
+      const ids = all ?? ofKeys.map(({ id }) => id);
       const shown = Math.max(0, Math.min(page, Math.ceil(ids.length / LEASES_PER_PAGE) - 1));
       const wanted = ids.slice(shown * LEASES_PER_PAGE, (shown + 1) * LEASES_PER_PAGE);
-      const leases = await callEach(wanted, (id) => readLease(id, signal));
+      const leases = hasTimes
+        ? await callEach(wanted, (id) => readLease(id, signal))
+        : ofKeys.filter(({ id }) => wanted.includes(id));
       return {
         leases: leases.filter((lease) => lease !== undefined),
         total: ids.length,
         page: shown,
         isAll: all !== undefined,
+        hasTimes,
       };
     },
     outdated: POLL_MS,
@@ -68,26 +76,30 @@ export function leasePageSource(readable, page) {
 }
 
 /**
- * The server lists leases only for a user who may read the keys of all of them.
+ * The server lists leases only with a leader, and only for a user who may read the keys of all of them.
  * @param {Range[]} readable
  * @param {AbortSignal} signal
+ * @returns {Promise<Lease[]>}
  */
 async function leasesOfKeys(readable, signal) {
   const pager = new Pager(readable, "keys");
-  const leases = [];
-  while (!pager.done && leases.length < MAX_EXAMINED_KEYS) {
-    leases.push(...(await pager.next(signal, MAX_EXAMINED_KEYS - leases.length)).map(({ lease }) => lease));
+  const entries = [];
+  while (!pager.done && entries.length < MAX_EXAMINED_KEYS) {
+    entries.push(...(await pager.next(signal, MAX_EXAMINED_KEYS - entries.length)));
   }
-  return [...new Set(leases)].filter((lease) => lease !== 0n).sort(ascending);
+  const leased = entries.filter(({ lease }) => lease !== 0n);
+  const groups = [...groupBy(leased, ({ lease }) => lease)].sort(([a], [b]) => ascending(a, b));
+  return groups.map(([id, own]) => ({ id, time: undefined, keys: own.map(({ key }) => key) }));
 }
 
 /**
  * @param {bigint} id
- * @returns {Source<{ lease: Lease | undefined }>}
+ * @returns {Source<{ lease?: Lease | undefined, isKnown: boolean }>}
  */
 export function leaseSource(id) {
   return {
-    load: async ({ signal }) => ({ lease: await readLease(id, signal) }),
+    load: async ({ signal }) =>
+      (await reachesLeader(signal)) ? { lease: await readLease(id, signal), isKnown: true } : { isKnown: false },
     outdated: POLL_MS,
   };
 }

@@ -10,6 +10,7 @@ import { prefixRange, within } from "../api/ranges.js";
 import { watch } from "../api/watch.js";
 import { sleep } from "../dom/live.js";
 import { listLeases, readLease } from "./leases.js";
+import { reachesLeader } from "./status.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Range } from "../api/ranges.js" */
@@ -94,7 +95,7 @@ function apply(mirror, kind, entry) {
 }
 
 /**
- * Returns undefined if a scan is quicker, or if the user may not see the keys of all leases.
+ * Returns undefined if a scan is quicker, or if the member or the user cannot see the keys of all leases.
  * @param {Range[]} ranges
  * @param {number} total
  * @param {Kind<unknown>} kind
@@ -103,6 +104,7 @@ function apply(mirror, kind, entry) {
  * @returns {Promise<Candidates | undefined>}
  */
 async function askLeases(ranges, total, kind, report, signal) {
+  if (!(await reachesLeader(signal))) return undefined;
   const ids = await listLeases(signal).catch(ignore("denied")).catch(ignore("too large"));
   if (!ids || ids.length * KEYS_PER_LEASE > total) return undefined;
   const isWanted = (/** @type {Bytes} */ key) => ranges.some(({ start, end }) => start <= key && key < end);

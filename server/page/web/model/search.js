@@ -115,7 +115,10 @@ export class Search {
   split(key) {
     const match = this.#pattern.exec(key);
     const [start, end] = match ? [match.index, match.index + match[0].length] : [0, 0];
-    return [key.slice(0, start), key.slice(start, end), key.slice(end)].map(printable);
+    // A space at a cut is not at an end of the key, and so needs no escape.
+    const part = (/** @type {number} */ from, /** @type {number} */ to) =>
+      printable(`${from > 0 ? "_" : "/"}${key.slice(from, to)}${to < key.length ? "_" : "/"}`).slice(1, -1);
+    return [part(0, start), part(start, end), part(end, key.length)];
   }
 }
 

@@ -1,8 +1,9 @@
 // The status of the member that answers the page. Polling it also shows whether the connection works.
 
-import { call, failedAs } from "../api/gateway.js";
+import { call, CallError, failedAs, fetchText, ignore } from "../api/gateway.js";
 import { closeWatches } from "../api/watch.js";
 import { refresh } from "../dom/live.js";
+import { Metrics } from "../formats/prometheus.js";
 
 /** @import { StatusResponse } from "../api/wire.d.ts" */
 /** @import { Source } from "../dom/live.js" */
@@ -12,6 +13,12 @@ export const STATUS_POLL_MS = 2000;
 
 /** A member that takes longer for its status counts as silent. */
 export const STATUS_TIMEOUT_MS = 5000;
+
+/** The message of a status that cannot be read, because no login succeeds. */
+export const NO_LEADER = "there is no leader, so logins fail";
+
+/** The metrics only explain a failure, so they must not delay its report for long. */
+const METRICS_TIMEOUT_MS = 2000;
 
 let wasLost = false;
 
@@ -26,11 +33,33 @@ export const statusSource = {
       return status;
     } catch (error) {
       wasLost ||= failedAs(error, "unavailable") && !signal.aborted;
+      if (failedAs(error, "unavailable") && (await lacksLeader(signal))) throw new CallError("unavailable", NO_LEADER);
       throw error;
     }
   },
   outdated: STATUS_POLL_MS,
 };
+
+/**
+ * Whether the member knows no leader, by its metrics. Its status may need a login, and a login needs a leader.
+ * @param {AbortSignal} [signal]
+ */
+export async function lacksLeader(signal) {
+  const limited = AbortSignal.any([AbortSignal.timeout(METRICS_TIMEOUT_MS), ...(signal ? [signal] : [])]);
+  const text = await fetchText("../metrics", limited).catch(() => "");
+  return new Metrics(text).sum("etcd_server_has_leader") === 0;
+}
+
+/**
+ * Whether the member can ask the leader of a primary cluster. Calls about leases and users would otherwise wait and fail.
+ * @param {AbortSignal} signal
+ */
+export async function reachesLeader(signal) {
+  const answer = await call("maintenance/status", {}, signal).catch(ignore("denied"));
+  if (!answer) return true;
+  const { leader, role, isLearner } = decodeStatus(answer);
+  return leader !== 0n && role === "primary" && !isLearner;
+}
 
 function recover() {
   closeWatches();
@@ -56,6 +85,9 @@ export function decodeStatus(status) {
     fileBytes: Number(status.dbSize ?? 0),
     usedBytes: Number(status.dbSizeInUse ?? 0),
     quotaBytes: Number(status.dbSizeQuota ?? 0),
+    isLearner: status.isLearner ?? false,
+    /** Of its cluster: `primary`, `standby`, `loading` or `demoted`. */
+    role: /^role:(\w+)/m.exec((status.errors ?? []).join("\n"))?.[1]?.toLowerCase() ?? "primary",
     alarms,
     stalledDisks: (status.errors ?? []).flatMap((error) => /^stalled:(\w+)/.exec(error)?.[1] ?? []),
   };

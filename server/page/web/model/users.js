@@ -1,7 +1,8 @@
 // Reads users and roles. Root sees all of them, and another user sees only their own.
 
-import { call, callEach, ignore } from "../api/gateway.js";
+import { call, callEach, CallError, ignore } from "../api/gateway.js";
 import { readRole, readRolesOf } from "./access.js";
+import { reachesLeader } from "./status.js";
 
 /** @import { Source } from "../dom/live.js" */
 /** @import { Role } from "./access.js" */
@@ -26,6 +27,8 @@ const POLL_MS = 5000;
 export function accountsSource(self) {
   return {
     async load({ signal, previous }) {
+      if (!(await reachesLeader(signal)))
+        throw new CallError("unavailable", "only the leader of the primary cluster tells the users");
       const status = await call("auth/status", {}, signal).catch(ignore("denied"));
       const [isEnabled, revision] = [status ? (status.enabled ?? false) : true, status?.authRevision];
       if (revision && previous?.revision === revision) return { ...previous, isEnabled };

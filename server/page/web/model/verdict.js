@@ -1,10 +1,14 @@
-// Says in one sentence whether a cluster is well, and if not, what to do.
+// Says in one sentence whether a cluster is well, and if not, what to do. `keystead status` has the same verdict in
+// `tools/status/src/verdict.rs`, and `tools/status/tests/verdicts.json` holds both to the same words. Only the warning
+// about slow syncs is the page's alone, because it needs several samples.
 
-import { count, hexId, latency, percent } from "../formats/units.js";
+import { count, duration, hexId, latency, list, percent } from "../formats/units.js";
+import { certificates } from "./certificates.js";
+import { releaseOf } from "./cluster.js";
 
 /** @import { Cluster, Member } from "./cluster.js" */
+/** @import { Finding } from "./finding.d.ts" */
 /** @import { Rates } from "./rates.js" */
-/** @typedef {{ tone: "good" | "warning" | "bad" | "neutral", sentence: string, advice?: string, commands?: string[] }} Finding */
 
 /** The share of the quota from which the page warns. */
 export const NEARLY_FULL = 0.8;
@@ -12,13 +16,23 @@ export const NEARLY_FULL = 0.8;
 /** At this distance between committed and applied entries, etcd refuses writes. */
 export const FAR_BEHIND_ENTRIES = 5000;
 
+/** The lag of a standby from which the alert rule of the manual fires. */
+const FAR_BEHIND_SECS = 30;
+
 /** etcd's own alert for slow syncs begins here. The page warns after this many such samples in a row. */
 const SLOW_SYNC = { secs: 0.5, samples: 3 };
 
 /** The upper half of the member id in the alarms with which a promoted standby stops etcd. */
 const FENCE = 0x6b657973n;
 
-const names = new Intl.ListFormat("en-GB");
+const STANDBY_STATUS = ["keystead standby status"];
+
+/** What to do without a leader. */
+export const REGAIN_QUORUM =
+  "An election needs most of the voting members. Start those that are down with their data, and check the network between them. A new member cannot join without a quorum.";
+
+/** From the worst to the best. */
+const TONES = ["bad", "warning", "neutral", "good"];
 
 /**
  * The findings, with the worst one first. There is always one.
@@ -26,7 +40,7 @@ const names = new Intl.ListFormat("en-GB");
  * @param {Rates[]} rates
  * @returns {Finding[]}
  */
-export function findings(cluster, rates) {
+export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
   const problems = [
     ...disks(cluster),
     ...twoPrimaries(cluster),
@@ -34,10 +48,12 @@ export function findings(cluster, rates) {
     ...alarms(cluster),
     ...standby(cluster),
     ...availability(cluster),
+    ...certificates(cluster, nowSecs),
     ...space(cluster),
     ...speed(cluster, rates),
     ...versions(cluster),
   ];
+  problems.sort((a, b) => TONES.indexOf(a.tone) - TONES.indexOf(b.tone));
   return problems.length > 0 ? problems : [allWell(cluster)];
 }
 
@@ -45,12 +61,17 @@ export function findings(cluster, rates) {
  * @param {Cluster} cluster
  * @returns {Finding}
  */
-function allWell({ members, status, metrics }) {
+function allWell({ members, status, isComplete }) {
+  if (members.every(({ isLearner }) => isLearner)) {
+    const sentence = "This member is a learner, which tells nothing about the other members.";
+    return { tone: "neutral", sentence, advice: "Ask a voting member." };
+  }
   const leader = nameOf(members, status.leader);
   const unsure = members.filter(({ state }) => state === "asking" || state === "unknown");
   if (unsure.length > 0) return { tone: "neutral", sentence: `${leader} leads; no word yet from ${listed(unsure)}.` };
+  if (!isComplete) return { tone: "neutral", sentence: `${leader} leads; its metrics are being read.` };
   const up = members.length === 1 ? "the only member is up" : `all ${members.length} members are up, ${leader} leads`;
-  const well = hasRole(metrics, "standby") ? "This standby follows its source" : "All is well";
+  const well = status.role === "standby" ? "This standby follows its source" : "All is well";
   return { tone: "good", sentence: `${well}: ${up} and no alarm is raised.` };
 }
 
@@ -58,13 +79,13 @@ function allWell({ members, status, metrics }) {
  * @param {Cluster} cluster
  * @returns {Generator<Finding>}
  */
-function* twoPrimaries({ metrics }) {
-  if (!metrics?.sum("keystead_standby_two_primaries")) return;
+function* twoPrimaries({ members }) {
+  if (!highest(members, "keystead_standby_two_primaries")) return;
   yield {
     tone: "bad",
     sentence: "There are two primaries: another cluster with the same history accepts writes too.",
     advice: "Stop or demote one of them. The status tells which one has taken over.",
-    commands: ["keystead standby status"],
+    commands: STANDBY_STATUS,
   };
 }
 
@@ -72,25 +93,33 @@ function* twoPrimaries({ metrics }) {
  * @param {Cluster} cluster
  * @returns {Generator<Finding>}
  */
-function* standby({ metrics }) {
-  const commands = ["keystead standby status"];
-  if (metrics?.sum("keystead_standby_stalled")) {
-    const sentence = "This cluster does not follow its source, so it may lack recent writes.";
-    yield { tone: "bad", sentence, advice: "The status tells why, and what to do.", commands };
-  } else if (hasRole(metrics, "demoted")) {
+function* standby({ members, status: { role }, isComplete }) {
+  const commands = STANDBY_STATUS;
+  const lagSecs = highest(members, "keystead_standby_lag_seconds");
+  if (role === "demoted") {
     const advice = "Send clients to the cluster that has taken over.";
     yield { tone: "warning", sentence: "This cluster is demoted, and serves no data.", advice, commands };
-  } else if (hasRole(metrics, "loading")) {
+  }
+  if (highest(members, "keystead_standby_stalled")) {
+    const sentence = "This standby does not follow its source, so it may lack recent writes.";
+    yield { tone: "bad", sentence, advice: "The status tells why, and what to do.", commands };
+  } else if (role === "loading") {
     yield { tone: "warning", sentence: "This standby is loading a snapshot of its source.", commands };
+  } else if (role === "standby" && lagSecs === undefined && isComplete) {
+    yield { tone: "warning", sentence: "It is not known how far this standby is behind its source.", commands };
+  } else if (role === "standby" && lagSecs && lagSecs > FAR_BEHIND_SECS) {
+    yield { tone: "warning", sentence: `This standby is ${duration(lagSecs)} behind its source.`, commands };
   }
 }
 
 /**
- * @param {Cluster["metrics"]} metrics
- * @param {string} role
+ * The highest value that a member has for a metric.
+ * @param {Member[]} members
+ * @param {string} metric
  */
-function hasRole(metrics, role) {
-  return metrics?.sum("keystead_cluster_role", `role="${role}"`) === 1;
+function highest(members, metric) {
+  const values = members.flatMap(({ metrics }) => metrics?.sum(metric) ?? []);
+  return values.length > 0 ? Math.max(...values) : undefined;
 }
 
 /**
@@ -103,7 +132,7 @@ function* disks({ members }) {
     if (!status?.stalledDisks.length) continue;
     yield {
       tone: "bad",
-      sentence: `The disk of ${name} hangs or is very slow, so its ${names.format(status.stalledDisks)} cannot be written.`,
+      sentence: `The disk of ${name} hangs or is very slow, so its ${list(status.stalledDisks)} cannot be written.`,
       advice: "Check the disk. The member is not ready until the disk recovers; if it does not, replace the member.",
     };
   }
@@ -113,22 +142,17 @@ function* disks({ members }) {
  * @param {Cluster} cluster
  * @returns {Generator<Finding>}
  */
-function* leadership({ members, status }) {
-  if (status.leader !== 0n) return;
-  const other = members.find((member) => member.status && member.status.leader !== 0n);
-  const own = nameOf(members, status.member);
-  const quorum = Math.floor(members.filter(({ isLearner }) => !isLearner).length / 2) + 1;
+function* leadership({ members }) {
+  const lost = members.filter(({ status }) => status?.leader === 0n);
+  if (lost.length === 0) return;
+  const other = members.find(({ status }) => status?.leader);
   yield other
     ? {
         tone: "bad",
-        sentence: `${own} knows no leader, although ${other.name} does.`,
-        advice: `If this lasts, check the network between ${own} and the other members.`,
+        sentence: `${listed(lost)} ${lost.length === 1 ? "knows" : "know"} no leader, although ${other.name} does.`,
+        advice: `If this lasts, check the network between ${listed(lost)} and the other members.`,
       }
-    : {
-        tone: "bad",
-        sentence: "There is no leader, so writes fail.",
-        advice: `An election needs ${count(quorum, "voting member")}. Start those that are down, and check the network between them.`,
-      };
+    : { tone: "bad", sentence: "There is no leader, so writes fail.", advice: REGAIN_QUORUM };
 }
 
 /**
@@ -147,7 +171,7 @@ function* alarms({ members, status }) {
   if (corrupt.length > 0) {
     yield {
       tone: "bad",
-      sentence: `The data of ${names.format(corrupt.map(({ member }) => nameOf(members, member)))} is corrupt (alarm CORRUPT), so writes fail.`,
+      sentence: `The data of ${list(corrupt.map(({ member }) => nameOf(members, member)))} is corrupt (alarm CORRUPT), so writes fail.`,
       advice: "Remove the member, add it again with an empty directory, and then disarm the alarm.",
       commands: ["keystead alarm disarm"],
     };
@@ -169,14 +193,21 @@ function* alarms({ members, status }) {
 function* availability({ members, status }) {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const working = voters.filter(({ state }) => state !== "down" && state !== "unstarted");
-  const spare = working.length - (Math.floor(voters.length / 2) + 1);
+  const quorum = Math.floor(voters.length / 2) + 1;
   const down = members.filter(({ state }) => state === "down");
-  if (down.length > 0) {
-    let effect = spare > 0 ? "; the cluster still works" : "; one more failure would stop the cluster";
-    if (spare < 0 || status.leader === 0n) effect = "";
+  const areDown = `${listed(down)} ${down.length === 1 ? "is" : "are"} down`;
+  if (down.length > 0 && working.length < quorum) {
     yield {
-      tone: spare < 0 ? "bad" : "warning",
-      sentence: `${listed(down)} ${down.length === 1 ? "is" : "are"} down${effect}.`,
+      tone: "bad",
+      sentence: `${areDown}, and a quorum needs ${quorum} of the ${voters.length} voting members.`,
+      advice:
+        "If most members have lost their data, restore a backup, or start one that has its data with --force-new-cluster.",
+    };
+  } else if (down.length > 0) {
+    const effect = working.length > quorum ? "; the cluster still works" : "; one more failure would stop the cluster";
+    yield {
+      tone: "warning",
+      sentence: `${areDown}${status.leader === 0n ? "" : effect}.`,
       advice: `Start ${down.length === 1 ? "it" : "them"} again, or check the network. Replace a member that has lost its data.`,
     };
   }
@@ -203,9 +234,14 @@ function* availability({ members, status }) {
  */
 function* space({ space: { countedBytes, quotaBytes }, status }) {
   if (quotaBytes <= 0 || countedBytes < NEARLY_FULL * quotaBytes || status.alarms.length > 0) return;
+  const sentence = `The store has reached ${percent(countedBytes / quotaBytes)} of its quota.`;
+  if (status.role !== "primary") {
+    yield { tone: "warning", sentence, advice: "Raise --quota-backend-bytes, or free space at the primary." };
+    return;
+  }
   yield {
     tone: "warning",
-    sentence: `The store has reached ${percent(countedBytes / quotaBytes)} of its quota.`,
+    sentence,
     advice: "Delete keys or raise --quota-backend-bytes, or else drop the history and shrink the files.",
     commands: shrink(status.revision),
   };
@@ -240,11 +276,12 @@ function* speed({ members, status }, rates) {
  * @returns {Generator<Finding>}
  */
 function* versions({ members }) {
-  const running = new Set(members.flatMap(({ status }) => status?.version ?? []));
+  const releases = new Set(members.flatMap((member) => releaseOf(member) ?? []));
+  const running = releases.size > 1 ? releases : new Set(members.flatMap(({ status }) => status?.version ?? []));
   if (running.size < 2) return;
   yield {
     tone: "warning",
-    sentence: `The members run different versions: ${names.format(running)}.`,
+    sentence: `The members run different versions: ${list(running)}.`,
     advice: "Finish the upgrade, one member at a time.",
   };
 }
@@ -264,5 +301,5 @@ export function nameOf(members, id) {
 
 /** @param {Member[]} members */
 function listed(members) {
-  return names.format(members.map(({ name }) => name));
+  return list(members.map(({ name }) => name));
 }

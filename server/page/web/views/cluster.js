@@ -5,7 +5,7 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { href } from "../dom/route.js";
 import { count, hexId, latency, number, percent, rate, size } from "../formats/units.js";
-import { clusterSource, isKeystead } from "../model/cluster.js";
+import { clusterSource, isKeystead, releaseOf } from "../model/cluster.js";
 import { recentRates } from "../model/rates.js";
 import { FAR_BEHIND_ENTRIES, findings, nameOf, NEARLY_FULL } from "../model/verdict.js";
 import { chart } from "../widgets/chart.js";
@@ -17,7 +17,7 @@ import { bar, blank, table } from "../widgets/table.js";
 /** @import { Content } from "../dom/element.js" */
 /** @import { Access } from "../model/access.js" */
 /** @import { Cluster, Member } from "../model/cluster.js" */
-/** @import { Finding } from "../model/verdict.js" */
+/** @import { Finding } from "../model/finding.d.ts" */
 
 /** etcd visits all keys to count them, so this is polled less often than the rest. */
 const KEY_COUNT_POLL_MS = 5000;
@@ -45,7 +45,8 @@ export function clusterView({ context, readable, isLimited }) {
 /** @param {Cluster} cluster */
 function summary({ status, members, metrics }) {
   const product = metrics && (isKeystead(metrics) ? "Keystead cluster" : "etcd cluster");
-  return `${product ?? "Cluster"} ${hexId(status.cluster)}, seen through ${nameOf(members, status.member)}`;
+  const role = status.role === "primary" ? "" : ` (${status.role})`;
+  return `${product ?? "Cluster"} ${hexId(status.cluster)}${role}, seen through ${nameOf(members, status.member)}`;
 }
 
 /** @param {Finding[]} all */
@@ -115,7 +116,7 @@ function members({ members, status: own }) {
       cell: ({ id, isLearner }) => (id === own.leader ? badge("accent", "Leader") : isLearner ? "Learner" : "Follower"),
     },
     { title: "Address", cell: ({ urls }) => urls.map((url) => h("span.name.below", url)) },
-    { title: "Version", cell: ({ status }) => status?.version ?? blank() },
+    { title: "Version", cell: version },
     { title: "Lag", type: "number", cell: ({ lag }) => lagText(lag) },
     {
       title: "Size",
@@ -138,6 +139,13 @@ function state(member) {
     unstarted: badge("warning", "Not started"),
     unknown: [badge("neutral", "Unknown"), unreachable],
   }[member.state];
+}
+
+/** @param {Member} member */
+function version(member) {
+  if (!member.status) return blank();
+  const api = `API of etcd ${member.status.version}`;
+  return h("span", { title: api }, releaseOf(member) ?? api);
 }
 
 /** @param {number | undefined} lag */

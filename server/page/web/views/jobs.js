@@ -8,7 +8,7 @@ import { duration, latency } from "../formats/units.js";
 import { jobsSource, MAX_JOBS } from "../model/jobs.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, processName, relativeTime } from "../widgets/links.js";
-import { badge, empty, loaded } from "../widgets/notice.js";
+import { badge, empty, limitedView, loaded } from "../widgets/notice.js";
 import { blank, facts } from "../widgets/table.js";
 
 /** @import { Access } from "../model/access.js" */
@@ -18,17 +18,22 @@ import { blank, facts } from "../widgets/table.js";
 const COLOURS = /\p{Cc}\[[\d;]*m/gu;
 
 /** @param {Access} access */
-export function jobsView({ readable }) {
+export function jobsView(access) {
   const namespace = bytesParameter("namespace");
-  const live = follow(`jobs ${namespace}`, jobsSource(readable, namespace));
+  const live = follow(`jobs ${namespace}`, jobsSource(access.readable, namespace));
   return [
     heading("Jobs", "What runs once in each period, and how it last went.", searchField("namespace", "Namespace")),
+    limitedView(access, "jobs"),
     loaded(live, ({ jobs, isCut }) => [
       jobs.length > 0
         ? jobs.map(card)
         : empty(
             "job",
-            "No job has run",
+            access.isLimited
+              ? "This user sees no job"
+              : namespace
+                ? "No job has run in this namespace"
+                : "No job has run",
             "A job appears here with its first run.",
             "keystead once --every 1h report -- make report",
           ),
@@ -42,6 +47,7 @@ function card({ key, name, process, everySecs, tickSecs, state, result }) {
   const dueSecs = (tickSecs ?? process.sinceSecs) + everySecs;
   const outcome = {
     running: badge("accent", "Running"),
+    started: badge("neutral", "Started; only the primary's leader knows whether it still runs"),
     succeeded: badge("good", "Succeeded"),
     failed: badge("bad", `Failed with exit code ${result?.exitCode}`),
     died: badge("bad", "Died without a result"),

@@ -17,6 +17,8 @@ import { bar, table } from "../widgets/table.js";
 /** The most keys that are shown for a lease. */
 const SHOWN_KEYS = { inList: 3, alone: 1000 };
 
+const NO_TIMES = "Only the leader of the primary cluster knows how long a lease lasts.";
+
 /** @param {Access} access */
 export function leasesView({ readable }) {
   const { id, page } = route().query;
@@ -31,35 +33,40 @@ export function leasesView({ readable }) {
  * @param {number} wanted
  */
 function allLeases(readable, wanted) {
-  return loaded(follow(`leases ${wanted}`, leasePageSource(readable, wanted)), ({ leases, total, page, isAll }) => {
-    if (total === 0 && isAll) {
-      return empty(
-        "lease",
-        "There are no leases",
-        "Locks and services take leases, and so can any client.",
-        "keystead lease grant 60",
-      );
-    }
-    const pages = Math.ceil(total / LEASES_PER_PAGE);
-    const link = (/** @type {number} */ to, /** @type {string} */ text) =>
-      to >= 0 && to < pages && h("a.button", { href: hrefWith({ page: `${to + 1}` }) }, text);
-    const position = `${count(total, "lease")}${pages > 1 ? `, page ${number(page + 1)} of ${number(pages)}` : ""}`;
-    return [
-      !isAll &&
-        notice(
-          "neutral",
-          `This user sees only the leases of the first ${number(MAX_EXAMINED_KEYS)} keys that they may read.`,
+  return loaded(
+    follow(`leases ${wanted}`, leasePageSource(readable, wanted)),
+    ({ leases, total, page, isAll, hasTimes }) => {
+      if (total === 0 && isAll) {
+        return empty(
+          "lease",
+          "There are no leases",
+          "Locks and services take leases, and so can any client.",
+          "keystead lease grant 60",
+        );
+      }
+      const pages = Math.ceil(total / LEASES_PER_PAGE);
+      const link = (/** @type {number} */ to, /** @type {string} */ text) =>
+        to >= 0 && to < pages && h("a.button", { href: hrefWith({ page: `${to + 1}` }) }, text);
+      const position = `${count(total, "lease")}${pages > 1 ? `, page ${number(page + 1)} of ${number(pages)}` : ""}`;
+      return [
+        !isAll &&
+          notice(
+            "neutral",
+            hasTimes
+              ? `This user sees only the leases of the first ${number(MAX_EXAMINED_KEYS)} keys that they may read.`
+              : `${NO_TIMES} These are the leases of the first ${number(MAX_EXAMINED_KEYS)} keys.`,
+          ),
+        total > 0 && leaseTable(leases, SHOWN_KEYS.inList),
+        h(
+          "nav.actions",
+          { "aria-label": "Pages" },
+          h("p.footnote", position),
+          link(page - 1, "Previous"),
+          link(page + 1, "Next"),
         ),
-      total > 0 && leaseTable(leases, SHOWN_KEYS.inList),
-      h(
-        "nav.actions",
-        { "aria-label": "Pages" },
-        h("p.footnote", position),
-        link(page - 1, "Previous"),
-        link(page + 1, "Next"),
-      ),
-    ];
-  });
+      ];
+    },
+  );
 }
 
 /** @param {string} text */
@@ -68,11 +75,11 @@ function oneLease(text) {
     return empty("search", "This is no lease id", "An id has up to 16 hexadecimal digits.");
   const id = BigInt.asIntN(64, BigInt(`0x${text}`));
   return [
-    loaded(follow(`lease ${id}`, leaseSource(id)), ({ lease }) =>
-      lease
-        ? leaseTable([lease], SHOWN_KEYS.alone)
-        : empty("lease", `There is no lease ${hexId(id)}`, "It has expired, was revoked or never existed."),
-    ),
+    loaded(follow(`lease ${id}`, leaseSource(id)), ({ lease, isKnown }) => {
+      if (!isKnown) return notice("neutral", NO_TIMES);
+      if (lease) return leaseTable([lease], SHOWN_KEYS.alone);
+      return empty("lease", `There is no lease ${hexId(id)}`, "It has expired, was revoked or never existed.");
+    }),
     h("p", h("a", { href: href("leases") }, "All leases")),
   ];
 }
@@ -93,7 +100,9 @@ function leaseTable(leases, mostKeys) {
 }
 
 /** @param {Lease} lease */
-function timeLeft({ expiresMs, grantedSecs }) {
+function timeLeft({ time }) {
+  if (!time) return h("span.muted", "Unknown");
+  const { expiresMs, grantedSecs } = time;
   const leftSecs = (expiresMs - Date.now()) / 1000;
   return [duration(leftSecs), h("span.muted", ` of ${duration(grantedSecs)}`), bar(leftSecs / grantedSecs)];
 }

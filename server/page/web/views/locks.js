@@ -11,7 +11,7 @@ import { changeButton, changesAllowed } from "../widgets/changes.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
 import { firstOf, mirrored, SHOWN } from "../widgets/mirrored.js";
-import { badge, empty, loaded, notice } from "../widgets/notice.js";
+import { badge, empty, limitedView, loaded, notice } from "../widgets/notice.js";
 import { table } from "../widgets/table.js";
 import { confirmKeyDeletion } from "./keys/deletion.js";
 import { confirmRelease } from "./release.js";
@@ -21,11 +21,13 @@ import { confirmRelease } from "./release.js";
 /** @import { Contender, Lock } from "../model/locks.js" */
 
 /** @param {Access} access */
-export function locksView({ readable }) {
+export function locksView(access) {
+  const { readable, isLimited } = access;
   const prefix = bytesParameter("prefix");
   const live = follow(`locks ${prefix}`, mirrorSource(readable, prefix, CONTENDERS));
   return [
     heading("Locks and elections", "Who holds each one, and who is next.", searchField("prefix", "Filter by prefix")),
+    limitedView(access, "locks"),
     mirrored(live, ({ entries }) => {
       const queues = queuesOf(entries.values());
       if (queues.length > 0) {
@@ -34,7 +36,8 @@ export function locksView({ readable }) {
           firstOf(queues, "lock", (shown) => shown.map(([name, queue]) => card(lockOf(name, queue, oldest)))),
         );
       }
-      const title = prefix ? "No lock with this prefix is held" : "No lock is held";
+      const none = prefix ? "No lock with this prefix is held" : "No lock is held";
+      const title = isLimited ? "This user sees no lock" : none;
       return empty(
         "lock",
         title,

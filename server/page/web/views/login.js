@@ -1,9 +1,11 @@
 // Asks for a user and a password. It replaces the whole page, so nothing is shown or loaded without a login.
 
-import { post } from "../api/gateway.js";
+import { failedAs, post } from "../api/gateway.js";
 import { session, setLogin } from "../api/session.js";
 import { h } from "../dom/element.js";
 import { redraw } from "../dom/redraw.js";
+import { lacksLeader } from "../model/status.js";
+import { REGAIN_QUORUM } from "../model/verdict.js";
 import { notice } from "../widgets/notice.js";
 
 const form = { user: session.login?.user ?? "", password: "", isBusy: false, error: "" };
@@ -52,6 +54,8 @@ async function logIn(user, password) {
   } catch (error) {
     const { message } = /** @type {Error} */ (error);
     if (message.includes("authentication is not enabled")) setLogin(undefined);
+    else if (failedAs(error, "unavailable") && (await lacksLeader()))
+      form.error = `The login failed: there is no leader. ${REGAIN_QUORUM}`;
     else
       form.error = message.includes("invalid user ID")
         ? "The user or the password is wrong."

@@ -6,7 +6,8 @@ import { h } from "../dom/element.js";
 import { follow, refresh } from "../dom/live.js";
 import { href, route } from "../dom/route.js";
 import { accessSource } from "../model/access.js";
-import { statusSource } from "../model/status.js";
+import { NO_LEADER, statusSource } from "../model/status.js";
+import { REGAIN_QUORUM } from "../model/verdict.js";
 import { changesSwitch } from "../widgets/changes.js";
 import { copy } from "../widgets/clipboard.js";
 import { dialog } from "../widgets/dialog.js";
@@ -20,6 +21,7 @@ import { codeOf, VIEWS } from "./navigation.js";
 /** @import { Live } from "../dom/live.js" */
 /** @import { Access } from "../model/access.js" */
 /** @import { Status } from "../model/status.js" */
+/** @import { Tone } from "../widgets/notice.js" */
 
 /** The readable ranges with which the views were last drawn. */
 let drawnRanges = "";
@@ -79,13 +81,13 @@ function navigation(current) {
 function settings(access, status) {
   const [tone, state] =
     status.error && !failedAs(status.error, "denied")
-      ? ["bad", "Offline"]
+      ? ["bad", status.error.message === NO_LEADER ? "No leader" : "Offline"]
       : (status.value ?? status.error)
         ? ["good", "Live"]
         : ["neutral", "Connecting"];
   return h(
     "div.settings",
-    access && changesSwitch(access.context),
+    access && changesSwitch(access.context, status.value),
     access?.user !== undefined &&
       h(
         "p.account",
@@ -112,9 +114,10 @@ function linkButton(context) {
  * @param {string} view
  */
 function banner({ value, error }, view) {
-  const more = [" ", h("a", { href: href("cluster") }, "See the cluster.")];
   let message;
-  if (error && failedAs(error, "unavailable")) {
+  if (error?.message === NO_LEADER) {
+    message = notice("bad", h("strong", "There is no leader, so logins and writes fail."), ` ${REGAIN_QUORUM}`);
+  } else if (error && failedAs(error, "unavailable")) {
     message = notice(
       "bad",
       h("strong", "Connection lost"),
@@ -122,9 +125,23 @@ function banner({ value, error }, view) {
       error.message !== LINK_EXPIRED && " Reconnecting…",
     );
   } else if (value && view !== "cluster") {
-    if (value.leader === 0n)
-      message = notice("bad", "This member knows no leader, so its data may be out of date.", more);
-    else if (value.alarms[0]) message = notice("bad", `The alarm ${value.alarms[0].type} is raised.`, more);
+    const [tone, text] = caveat(value) ?? [];
+    message = tone && notice(tone, text, " ", h("a", { href: href("cluster") }, "See the cluster."));
   }
   return message && h("div.banner", message);
+}
+
+/**
+ * What the reader of any view must know about the member that answers.
+ * @param {Status} status
+ * @returns {[Tone, string] | undefined}
+ */
+function caveat({ leader, alarms: [alarm], role, isLearner }) {
+  if (leader === 0n) return ["bad", "This member knows no leader, so its data may be out of date, and changes fail."];
+  if (alarm) return ["bad", `The alarm ${alarm.type} is raised.`];
+  if (role === "demoted") return ["warning", "This cluster is demoted, and serves no data."];
+  if (role === "loading") return ["warning", "This standby is loading a snapshot, and serves no data yet."];
+  if (role === "standby")
+    return ["warning", "This is a standby: its data may be behind its source, and it takes no changes."];
+  return isLearner ? ["warning", "This member is a learner, which takes no changes and shows little."] : undefined;
 }

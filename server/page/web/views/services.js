@@ -9,14 +9,15 @@ import { registrations, servicesOf } from "../model/services.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
 import { firstOf, mirrored } from "../widgets/mirrored.js";
-import { badge, empty } from "../widgets/notice.js";
+import { badge, empty, limitedView } from "../widgets/notice.js";
 import { blank, table } from "../widgets/table.js";
 
 /** @import { Access } from "../model/access.js" */
 /** @import { Registration, Service } from "../model/services.js" */
 
 /** @param {Access} access */
-export function servicesView({ readable }) {
+export function servicesView(access) {
+  const { readable, isLimited } = access;
   const prefix = bytesParameter("prefix");
   const live = follow(`services ${prefix}`, mirrorSource(readable, prefix, registrations(prefix !== "")));
   return [
@@ -25,9 +26,11 @@ export function servicesView({ readable }) {
       "Which instances are up, and why the others are not.",
       searchField("prefix", "Filter by prefix"),
     ),
+    limitedView(access, "services"),
     mirrored(live, ({ entries, covers }) => {
       const services = servicesOf(entries.values());
-      const title = prefix ? "No service has this prefix" : "No service is registered";
+      const none = prefix ? "No service has this prefix" : "No service is registered";
+      const title = isLimited ? "This user sees no service" : none;
       return [
         services.length > 0
           ? firstOf(services, "service", (shown) => shown.map(card))

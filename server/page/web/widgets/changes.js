@@ -4,6 +4,7 @@ import { h } from "../dom/element.js";
 
 /** @import { Content } from "../dom/element.js" */
 /** @import { Context } from "../api/wire.d.ts" */
+/** @import { Status } from "../model/status.js" */
 
 let isOn = false;
 
@@ -11,15 +12,20 @@ export function changesAllowed() {
   return isOn;
 }
 
-/** @param {Context} context */
-export function changesSwitch(context) {
+/**
+ * @param {Context} context
+ * @param {Status | undefined} status
+ */
+export function changesSwitch(context, status) {
+  const isRefused = status !== undefined && (status.role !== "primary" || status.isLearner);
+  isOn &&= !isRefused;
   const onchange = (/** @type {{ target: HTMLInputElement }} */ { target }) => (isOn = target.checked);
   const hint = !context.changes && "changes-hint";
   const input = h("input", {
     type: "checkbox",
     role: "switch",
     checked: isOn,
-    disabled: !context.changes,
+    disabled: !context.changes || isRefused,
     onchange,
     "aria-describedby": hint,
   });

@@ -2,7 +2,9 @@
 
 import { h } from "../dom/element.js";
 import { diff, legible } from "../formats/diff.js";
+import { revealed } from "../formats/hidden.js";
 import { Value } from "../formats/value.js";
+import { masked } from "./secret.js";
 
 /** @import { Content, Markup } from "../dom/element.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
@@ -39,21 +41,29 @@ const drawnDifferences = new WeakMap();
  * @param {Format} format
  */
 export function valueBlock(entry, format) {
-  return cached(drawnValues, entry, format, () => {
-    const text = Value.of(entry).as(format);
-    const lines = text.slice(0, SHOWN.characters).replace(/\n$/, "").split("\n");
-    const isCut = text.length > SHOWN.characters || lines.length > SHOWN.valueLines;
-    const shown = lines.slice(0, SHOWN.valueLines).map((line) => h("span.line", coloured(line, format), "\n"));
-    return h(
-      "div",
-      h(
-        `pre.code.${format === "hex" ? "hex" : "numbered"}`,
-        { role: "region", "aria-label": "Value", tabindex: 0 },
-        shown,
-      ),
-      isCut && h("p.footnote", "This is the beginning of the value. Download it to see the rest."),
-    );
-  });
+  return (
+    masked([entry]) ??
+    cached(drawnValues, entry, format, () => {
+      const text = Value.of(entry).as(format);
+      const lines = text.slice(0, SHOWN.characters).replace(/\n$/, "").split("\n");
+      const isCut = text.length > SHOWN.characters || lines.length > SHOWN.valueLines;
+      const shown = lines.slice(0, SHOWN.valueLines).map((line) => h("span.line", coloured(line, format), "\n"));
+      return h(
+        "div",
+        h(
+          `pre.code.${format === "hex" ? "hex" : "numbered"}`,
+          { role: "region", "aria-label": "Value", tabindex: 0 },
+          shown,
+        ),
+        !isCut &&
+          format === "text" &&
+          lines.length === 1 &&
+          text.endsWith("\n") &&
+          h("p.footnote", "The value ends with a line break."),
+        isCut && h("p.footnote", "This is the beginning of the value. Download it to see the rest."),
+      );
+    })
+  );
 }
 
 /**
@@ -61,23 +71,26 @@ export function valueBlock(entry, format) {
  * @param {Entry} after
  */
 export function differenceBlock(before, after) {
-  return cached(drawnDifferences, after, before, () => {
-    if (before?.value === after.value) return h("p.footnote", "The value is the same.");
-    const [old, fresh] = [before && Value.of(before), Value.of(after)];
-    // If only the layout of a document has changed, its formatted texts are equal.
-    const format = old?.as(fresh.bestFormat) === fresh.as(fresh.bestFormat) ? "text" : fresh.bestFormat;
-    const lines = diff(old?.as(format) ?? "", fresh.as(format));
-    if (lines.length === 0) return h("p.footnote", "The value is empty.");
-    const shown = legible(lines, SHOWN.diffLines, SHOWN.diffWidth).map(({ change, text }) => {
-      const tag = { same: "span", skipped: "span", added: "ins", removed: "del" }[change];
-      return h(`${tag}.line.${change}`, coloured(text, format), "\n");
-    });
-    return h(
-      "div",
-      h("pre.code.difference", { role: "group", "aria-label": "Difference" }, shown),
-      lines.length > SHOWN.diffLines && h("p.footnote", "More lines differ."),
-    );
-  });
+  return (
+    masked([after, before]) ??
+    cached(drawnDifferences, after, before, () => {
+      if (before?.value === after.value) return h("p.footnote", "The value is the same.");
+      const [old, fresh] = [before && Value.of(before), Value.of(after)];
+      // If only the layout of a document has changed, its formatted texts are equal.
+      const format = old?.as(fresh.bestFormat) === fresh.as(fresh.bestFormat) ? "text" : fresh.bestFormat;
+      const lines = diff(old?.as(format) ?? "", fresh.as(format));
+      if (lines.length === 0) return h("p.footnote", "The value is empty.");
+      const shown = legible(lines, SHOWN.diffLines, SHOWN.diffWidth).map(({ change, text }) => {
+        const tag = { same: "span", skipped: "span", added: "ins", removed: "del" }[change];
+        return h(`${tag}.line.${change}`, coloured(text, format), "\n");
+      });
+      return h(
+        "div",
+        h("pre.code.difference", { role: "group", "aria-label": "Difference" }, shown),
+        lines.length > SHOWN.diffLines && h("p.footnote", "More lines differ."),
+      );
+    })
+  );
 }
 
 /**
@@ -99,13 +112,26 @@ function cached(cache, entry, inputs, draw) {
  * @returns {Content}
  */
 function coloured(line, format) {
-  if (format === "text" || format === "hex" || line.length > MAX_COLOURED_CHARACTERS) return line;
+  if (format === "hex") return line;
+  if (format === "text" || line.length > MAX_COLOURED_CHARACTERS) return marked(line);
+  /** @type {Content[]} */
   const parts = [];
   let position = 0;
   for (const { 0: token, index, groups = {} } of line.matchAll(TOKEN)) {
     const type = Object.keys(groups).find((name) => groups[name] !== undefined);
-    parts.push(line.slice(position, index), h(`span.${type}`, token));
+    parts.push(marked(line.slice(position, index), false), h(`span.${type}`, marked(token, false)));
     position = index + token.length;
   }
-  return [parts, line.slice(position)];
+  return [parts, marked(line.slice(position))];
+}
+
+/**
+ * Draws a label for each hidden character. The character itself is not drawn, so it cannot reorder the line.
+ * @param {string} text
+ * @returns {Content}
+ */
+function marked(text, endsLine = true) {
+  return revealed(text).map(({ text, label }) =>
+    label && (endsLine || !/^[ \t]/.test(text)) ? h("span.hidden", { "data-label": label }, h("span", text)) : text,
+  );
 }

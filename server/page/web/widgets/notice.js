@@ -42,6 +42,16 @@ export function empty(iconName, title, explanation, command) {
 }
 
 /**
+ * Says that a view lacks what the user may not read. Nothing for a user who may read all keys.
+ * @param {{ isLimited: boolean }} access
+ * @param {string} things As in "locks".
+ */
+export function limitedView({ isLimited }, things) {
+  const text = `This user may read only some keys, so there may be ${things} that are not shown. Root can grant more permissions.`;
+  return isLimited && notice("neutral", text);
+}
+
+/**
  * Draws data once it is there, below the error of its last load.
  * @template T
  * @param {{ value: T | undefined, error: Error | undefined }} live
@@ -58,6 +68,7 @@ export function loaded({ value, error }, draw) {
 export function failure(error) {
   if (failedAs(error, "denied")) return notice("warning", `This user may not see this: ${error.message}.`);
   if (failedAs(error, "compacted")) return notice("warning", "This revision has been compacted.");
+  if (failedAs(error, "role")) return notice("neutral", "Only a voting member of the primary cluster shows this.");
   return notice("warning", `This could not be read: ${error.message}. The page keeps trying.`);
 }
 

@@ -5,11 +5,13 @@ import { h } from "../../dom/element.js";
 import { href } from "../../dom/route.js";
 import { fromPrintable, fromText, printable, toText } from "../../formats/bytes.js";
 import { fromHex, toHex } from "../../formats/hex.js";
+import { hasOnlyCrlf } from "../../formats/hidden.js";
 import { parseJson, parseObject } from "../../formats/json.js";
 import { Write } from "../../model/write.js";
 import { differenceBlock } from "../../widgets/code.js";
 import { openDialog } from "../../widgets/dialog.js";
 import { notice } from "../../widgets/notice.js";
+import { masked } from "../../widgets/secret.js";
 
 /** @import { KeyValue } from "../../api/kv.js" */
 /** @import { Bytes } from "../../formats/bytes.js" */
@@ -20,12 +22,15 @@ class Draft {
   constructor(value) {
     const text = editableText(value);
     this.isHex = text === undefined;
-    this.typed = text ?? toHex(value);
+    /** A text field has only line feeds, so the line ends of Windows are put back. */
+    this.isCrlf = hasOnlyCrlf(text ?? "");
+    this.typed = text?.replaceAll("\r\n", "\n") ?? toHex(value);
   }
 
   /** Undefined while the digits are not whole bytes. */
   get value() {
-    return this.isHex ? fromHex(this.typed) : fromText(this.typed);
+    if (this.isHex) return fromHex(this.typed);
+    return fromText(this.isCrlf ? this.typed.replace(/\r?\n/g, "\r\n") : this.typed);
   }
 
   /** The same value in the other notation, if it has one. */
@@ -36,17 +41,20 @@ class Draft {
 
   convert() {
     const { converted } = this;
-    if (converted !== undefined) [this.typed, this.isHex] = [converted, !this.isHex];
+    if (converted === undefined) return;
+    [this.typed, this.isHex, this.isCrlf] = [converted.replaceAll("\r\n", "\n"), !this.isHex, hasOnlyCrlf(converted)];
   }
 }
 
 /**
- * A text field would change carriage returns, and hide other control characters.
+ * A text field would change mixed line ends, and hide other control characters.
  * @param {Bytes} value
  */
 function editableText(value) {
   const text = toText(value);
-  return text === undefined || /[^\P{Cc}\t\n]/u.test(text) ? undefined : text;
+  if (text === undefined) return undefined;
+  const hidden = hasOnlyCrlf(text) ? /[^\P{Cc}\t\n\r]/u : /[^\P{Cc}\t\n]/u;
+  return hidden.test(text) ? undefined : text;
 }
 
 /**
@@ -81,7 +89,7 @@ export function openEditor(key, shown) {
             "Key",
             h("input.name", { value: name, oninput: rename, required: true, mounted, ...literal }),
           ),
-        valueField(draft, literal),
+        (shown && masked([shown])) ?? valueField(draft, literal),
         value === undefined && notice("warning", "Each byte needs two hexadecimal digits."),
         wasJson &&
           !draft.isHex &&
@@ -121,6 +129,13 @@ function valueField(draft, attributes) {
       h("input", { type: "checkbox", checked: draft.isHex, disabled, onchange: () => draft.convert() }),
       "Edit as hex",
     ),
+    draft.isCrlf && h("p.footnote", "The lines end with CRLF, and are saved that way."),
+    disabled &&
+      draft.value !== undefined &&
+      h(
+        "p.footnote",
+        "As text, the value would change: it has control characters or mixed line ends, or is not UTF-8.",
+      ),
   ];
 }
 

@@ -30,7 +30,7 @@ export function keysView({ readable, isLimited }) {
         searchField("q", "Search keys"),
         text ? searchResults(readable, text, key) : tree(readable, { path: key || prefix, isFolder: !key }),
       ),
-      key ? keyPanel(key) : prefixPanel(readable, prefix),
+      key ? keyPanel(key) : prefixPanel(readable, prefix, isLimited),
     ),
   ];
 }

@@ -23,8 +23,9 @@ const SMALL_KEYS = 1000;
 /**
  * @param {Range[]} readable
  * @param {Bytes} prefix
+ * @param {boolean} isLimited
  */
-export function prefixPanel(readable, prefix) {
+export function prefixPanel(readable, prefix, isLimited) {
   const live = follow(`count ${prefix}`, countSource(readable, prefix));
   const canDelete = prefix !== "" && Boolean(live.value?.total);
   const remove = canDelete && changeButton("Delete prefix", () => confirmPrefixDeletion(prefix), { isDangerous: true });
@@ -33,6 +34,8 @@ export function prefixPanel(readable, prefix) {
     { key: `prefix ${prefix}`, "aria-label": "Prefix" },
     pathHeader(prefix, remove),
     loaded(live, ({ total }) => {
+      if (total === 0 && isLimited)
+        return empty("key", "This user sees no key here", "There may be keys that they have no permission to read.");
       if (total === 0) {
         const title = prefix ? "No key has this prefix" : "There are no keys";
         return empty(

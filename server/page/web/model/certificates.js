@@ -1,0 +1,50 @@
+// The part of the verdict about certificates that end. It reads the members' metrics, so etcd has no such findings.
+
+import { duration, list } from "../formats/units.js";
+
+/** @import { Cluster, Member } from "./cluster.js" */
+/** @import { Finding } from "./finding.d.ts" */
+
+const EXPIRY = "keystead_certificate_expiry_timestamp_seconds";
+const START = "keystead_certificate_start_timestamp_seconds";
+
+/** The warning begins this long before the end, or a third of the certificate's life if that is shorter. */
+const NOTICE_SECS = 30 * 86400;
+
+/**
+ * One finding for those that have ended, and one for those that end soon. Each names the one that ends first.
+ * @param {Cluster} cluster
+ * @param {number} nowSecs
+ * @returns {Generator<Finding>}
+ */
+export function* certificates({ members }, nowSecs) {
+  const due = members.flatMap((member) => dueAt(member, nowSecs)).sort((a, b) => a.leftSecs - b.leftSecs);
+  for (const hasEnded of [true, false]) {
+    const [first, ...others] = due.filter(({ leftSecs }) => leftSecs <= 0 === hasEnded);
+    if (!first) continue;
+    const time = duration(Math.abs(first.leftSecs));
+    const holders = list(new Set(others.map(({ member }) => member)));
+    const more =
+      others.length > 0 ? ` Also ${hasEnded ? "ended" : "ending"}: ${others.length} more on ${holders}.` : "";
+    yield {
+      tone: hasEnded ? "bad" : "warning",
+      sentence: `The certificate ${first.subject} on ${first.member} ${hasEnded ? `ended ${time} ago` : `ends in ${time}`}.`,
+      advice: `Renew ${first.file}: no new connection can use a certificate after its end.${more}`,
+      commands: ["keystead cert renew FOLDER   # the folder that keystead init has written"],
+    };
+  }
+}
+
+/**
+ * @param {Member} member
+ * @param {number} nowSecs
+ */
+function dueAt({ name, metrics }, nowSecs) {
+  const starts = metrics?.samples(START) ?? [];
+  return (metrics?.samples(EXPIRY) ?? []).flatMap(({ labels, value }) => {
+    const [file, subject] = [labels.get("file"), labels.get("subject")];
+    const start = starts.find((it) => it.labels.get("file") === file && it.labels.get("subject") === subject);
+    const [lifeSecs, leftSecs] = [value - (start?.value ?? 0), value - nowSecs];
+    return leftSecs <= Math.min(NOTICE_SECS, lifeSecs / 3) ? [{ member: name, file, subject, leftSecs }] : [];
+  });
+}
