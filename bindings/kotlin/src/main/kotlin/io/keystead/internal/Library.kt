@@ -26,10 +26,11 @@ internal object Library {
     }
 
     private val bound = lazy {
-        val library = opened.value
+        val library: Any = opened.value
         uniffiEnsureInitialized()
         // An open handle keeps JNA's cleaner thread running. The library is linked with `nodelete`, so it stays loaded.
-        if (Platform.isLinux()) library.close()
+        // Before JNA 5.12 there is no such thread, and no `close`.
+        if (Platform.isLinux()) (library as? AutoCloseable)?.close()
     }
 
     /** Loads the library and looks up all its functions, once. */
