@@ -1,8 +1,11 @@
 package host;
 
 import io.keystead.Endpoint;
+import io.keystead.WatchEvent;
 import io.keystead.async.Client;
+import io.keystead.async.Watch;
 import java.time.Duration;
+import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -38,5 +41,14 @@ public final class Mistakes {
             return future;
         }
         throw new AssertionError("it did not have to wait");
+    }
+
+    /** Its listener fails on a value that is no number, and it does not keep the future. */
+    public static void parseEachValue(Watch watch, Queue<Integer> numbers) {
+        watch.events(event -> {
+            if (event instanceof WatchEvent.Changes revision) {
+                revision.getChanges().forEach(change -> numbers.add(Integer.parseInt(change.getValue().toString())));
+            }
+        });
     }
 }

@@ -29,6 +29,18 @@ public class Election internal constructor(private val client: Client, public va
     public suspend fun <T> lead(value: String, body: suspend CoroutineScope.(Leadership) -> T): T =
         holding(campaign(value), body = body)
 
+    /**
+     * Runs [body] whenever this candidate leads, until the coroutine is cancelled.
+     *
+     * A lost leadership cancels [body]. When [body] has ended in any way, the candidate resigns, waits a second and campaigns again.
+     * Exceptions of [body], losses and outages are logged.
+     *
+     * @throws KeysteadException if another campaign cannot succeed: the client is closed, the election's own session has ended, or the
+     * server refuses the user or the arguments
+     */
+    public suspend fun keepLeading(value: String, body: suspend CoroutineScope.(Leadership) -> Unit): Nothing =
+        Campaigns(client, this, owner).run(value, body)
+
     /** The current leader's key, with the value that it proclaimed last. Null if there is no leader. */
     public suspend fun leader(): KeyValue? = request("Election.leader").await { optional { KeyValue.read(this) } }
 

@@ -125,5 +125,8 @@ public class Session internal constructor(reply: Reply, leak: Connection.Leak) :
 
 /** The owner of a lock: a session, or the client's shared session with a TTL. */
 internal class Owner(private val session: Session?, private val ttl: Duration?) {
+    /** The client opens a new shared session after a loss. */
+    val replacesLostSession: Boolean get() = session == null
+
     fun write(request: Request) = request.optional(session) { long(it.handle()) }.limit(ttl)
 }

@@ -1,16 +1,24 @@
 package io.keystead;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import host.Mistakes;
 import io.keystead.async.Client;
 import io.keystead.async.Guard;
+import io.keystead.async.Owner;
 import io.keystead.junit.KeysteadExtension;
+import java.io.IOException;
 import java.lang.ref.Reference;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.logging.Handler;
 import java.util.logging.Level;
 import java.util.logging.LogRecord;
@@ -116,6 +124,74 @@ class WarningsTest {
         used.get();
         client.lock("patient").lock().get().unlock().get();
         assertEquals(List.of(), logged("\"patient\""));
+    }
+
+    @Test
+    void a_listener_that_throws_is_reported_and_gets_later_events(Client client) throws Exception {
+        var limits = new LinkedBlockingQueue<Integer>();
+        try (var watch = client.openWatch(Keys.one("limit")).get()) {
+            Mistakes.parseEachValue(watch, limits);
+            client.put("limit", "many").get();
+            client.put("limit", "3").get();
+            assertEquals(3, limits.take());
+        }
+        var error = awaitRecord("The listener that was added at host.Mistakes.parseEachValue");
+        assertInstanceOf(NumberFormatException.class, error.getThrown());
+    }
+
+    @Test
+    void a_subscription_that_fails_is_reported(Client client) throws Exception {
+        client.put("k", "1").get();
+        client.compact(client.put("k", "2").get().getRevision()).get();
+        var watching = client.watch(Keys.one("k"), options -> {
+            options.setStartRevision(1);
+            options.setOnGap(OnGap.FAIL);
+        }, event -> {});
+        var failure = assertThrows(ExecutionException.class, watching::get).getCause();
+        assertEquals(failure.getMessage(), awaitRecord("A failure has ended the subscription").getThrown().getMessage());
+    }
+
+    @Test
+    void a_subscription_that_the_program_ends_is_not_reported(Client client) throws Exception {
+        var started = new CountDownLatch(3);
+        var cancelled = client.watch(Keys.one("k"), options -> options.setStateFirst(true), event -> started.countDown());
+        var closed = client.watch(Keys.one("k"), options -> options.setStateFirst(true), event -> started.countDown());
+        var observing = client.election("e").observe(event -> started.countDown());
+        started.await();
+        cancelled.cancel(true);
+        client.close();
+        CompletableFuture.allOf(closed, observing).exceptionally(failure -> null).get();
+        assertEquals(List.of(), logged("the subscription"));
+    }
+
+    @Test
+    void the_listener_of_a_scan_fails_its_future(Client client) throws Exception {
+        client.put("k", "many").get();
+        var scan = client.scan(Keys.getAll(), kv -> Integer.parseInt(kv.getValue().toString()));
+        assertInstanceOf(NumberFormatException.class, assertThrows(ExecutionException.class, scan::get).getCause());
+    }
+
+    @Test
+    void a_leader_that_fails_is_reported_and_leads_again(io.keystead.blocking.Client client) throws Exception {
+        var terms = new CountDownLatch(2);
+        var candidacy = client.election("failing").keepLeading("me", leadership -> {
+            terms.countDown();
+            throw new IOException("the disk is full");
+        });
+        try (candidacy) {
+            terms.await();
+        }
+        assertInstanceOf(IOException.class, awaitRecord("The work of the leader of \"failing\" failed").getThrown());
+    }
+
+    @Test
+    void a_candidacy_that_cannot_continue_is_reported(io.keystead.blocking.Client client) throws Exception {
+        try (var session = client.async().session().get()) {
+            var election = client.election("own", Owner.session(session));
+            var candidacy = election.keepLeading("me", leadership -> client.async().revoke(leadership.getLease()).get());
+            awaitRecord("A failure has ended the candidacy for \"own\"");
+            while (candidacy.getActive()) Thread.sleep(10);
+        }
     }
 
     @Test

@@ -35,6 +35,7 @@ import kotlin.time.toKotlinDuration
  *
  * Cancelling a future cancels its call; a write may have been applied by then. Futures complete and listeners run on up to 256 threads,
  * and may block. What Kotlin returns as a `Flow` goes to a listener here: the future completes at the end, and cancelling it ends the flow.
+ * An exception of a listener is logged, and the listener gets the next event. Only that of [scan] fails the future instead.
  *
  * ```java
  * try (var client = new Client("http://127.0.0.1:2379")) {
@@ -72,7 +73,7 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     /** Reads a range of any size in pages, all at one revision. */
     @JvmOverloads
     public fun scan(keys: Keys, options: Consumer<ScanOptions> = Consumer {}, listener: Consumer<KeyValue>): CompletableFuture<Void?> =
-        ScanOptions().also(options::accept).scan(client, keys).each(listener)
+        ScanOptions().also(options::accept).scan(client, keys).let { kvs -> dispatched { kvs.collect { listener.accept(it) } } }
 
     /** Writes a key. */
     public fun put(key: String, value: String): CompletableFuture<PutResult> = put(Put(key, value))

@@ -2,6 +2,9 @@ package io.keystead.async
 
 import io.keystead.KeyValue
 import io.keystead.LeaderEvent
+import io.keystead.internal.Place
+import io.keystead.internal.loggingEnd
+import kotlinx.coroutines.runInterruptible
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.CompletionStage
@@ -27,11 +30,29 @@ public class Election internal constructor(private val election: io.keystead.Ele
     public fun <T> lead(value: String, body: Function<Leadership, CompletionStage<T>>): CompletableFuture<T> =
         future { election.campaign(value).let { it.holdFor { body.apply(Leadership(it)) } } }
 
+    /**
+     * Runs [task] on a thread of the library whenever this candidate leads, until the future is cancelled. The rules are those of
+     * [io.keystead.Election.keepLeading].
+     *
+     * A loss and the cancellation interrupt the task. It blocks and returns no stage, because cancelling a stage would stop no work.
+     */
+    public fun keepLeading(value: String, task: LeaderTask<Leadership>): CompletableFuture<Void?> {
+        val place = Place("the candidacy for \"$name\"")
+        return dispatched { loggingEnd(place) { election.keepLeading(value) { runInterruptible { task.lead(Leadership(it)) } } } }
+    }
+
     /** The current leader's key, with the value that it proclaimed last. The result is null if there is no leader. */
     public fun leader(): CompletableFuture<KeyValue?> = future { election.leader() }
 
     /** Tells who leads now, and every change, until the future is cancelled. */
     public fun observe(listener: Consumer<LeaderEvent>): CompletableFuture<Void?> = election.observe().each(listener)
+}
+
+/** The work of a leader, which may block. */
+public fun interface LeaderTask<L> {
+    /** Works as the leader. It must return or throw soon after its thread is interrupted. Returning hands the leadership over. */
+    @Throws(Exception::class)
+    public fun lead(leadership: L)
 }
 
 /** A held leadership. */

@@ -1,7 +1,9 @@
 package io.keystead.async
 
 import io.keystead.internal.Callbacks
+import io.keystead.internal.Log
 import io.keystead.internal.Place
+import io.keystead.internal.loggingEnd
 import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.future.future
@@ -31,10 +33,29 @@ internal fun done(call: suspend () -> Unit): CompletableFuture<Void?> = future {
     null
 }
 
-/** Passes each element to [listener]. The future completes when the flow ends, and cancelling it ends the flow. */
-internal fun <T> Flow<T>.each(listener: Consumer<in T>): CompletableFuture<Void?> = Callbacks.future {
-    collect { listener.accept(it) }
+/** Starts [work] on a thread of the library. */
+internal fun dispatched(work: suspend () -> Unit): CompletableFuture<Void?> = Callbacks.future {
+    work()
     null
+}
+
+/**
+ * Passes each element to [listener], also after it has thrown an exception. The future completes when the flow ends, and cancelling it
+ * ends the flow.
+ */
+internal fun <T> Flow<T>.each(listener: Consumer<in T>): CompletableFuture<Void?> {
+    val place = Place("the subscription")
+    return dispatched {
+        loggingEnd(place) {
+            collect { element ->
+                try {
+                    listener.accept(element)
+                } catch (failure: Exception) {
+                    Log.error("The listener that was added at ${place.caller} threw an exception. It still gets later events.", failure)
+                }
+            }
+        }
+    }
 }
 
 /** A time limit. Null means none. */

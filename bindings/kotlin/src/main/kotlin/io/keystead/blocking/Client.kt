@@ -17,6 +17,7 @@ import io.keystead.ServiceStatus
 import io.keystead.TxnResult
 import io.keystead.async.ClientOptions
 import io.keystead.async.Delete
+import io.keystead.async.JobStatus
 import io.keystead.async.Owner
 import io.keystead.async.Put
 import io.keystead.async.Resolver
@@ -28,8 +29,9 @@ import java.util.function.Function
 import kotlin.time.toKotlinDuration
 
 /**
- * The client for Java code that waits for each result, on platform threads or virtual threads. It has keys, locks, elections and the
- * registry; [async] has the rest. Functions that are passed to a method run on the calling thread, except that of a [Check].
+ * The client for Java code that waits for each result, on platform threads or virtual threads. It has keys, locks, elections, jobs and
+ * the registry; [async] has the rest. Functions that are passed to a method run on the calling thread, except those of a [Check] and a
+ * [Candidacy].
  *
  * Failures are unchecked [io.keystead.KeysteadException]s. An interrupt cancels the call, which fails with
  * [io.keystead.ErrorKind.INTERRUPTED], and the thread stays interrupted.
@@ -50,6 +52,9 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** The same client with futures, and with every method. Closing either closes both. */
     public fun async(): io.keystead.async.Client = io.keystead.async.Client(client)
+
+    /** The same client for Kotlin's coroutines. Closing either closes both. */
+    public fun suspending(): io.keystead.Client = client
 
     /** Reads a key. Null if it does not exist. */
     public fun get(key: Bytes): KeyValue? = blocking { client.get(key) }
@@ -112,6 +117,20 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
     @JvmOverloads
     public fun locks(prefix: String = ""): List<LockQueue> = blocking { client.locks(prefix) }
+
+    /**
+     * A job by name, which runs once in each period. Sends nothing.
+     *
+     * @param every the length of a period, at least a second
+     * @param retry runs it again in the same period if the last run failed or died
+     */
+    @JvmOverloads
+    public fun job(name: String, every: Duration, retry: Boolean = false): PeriodicJob =
+        PeriodicJob(client.job(name, every.toKotlinDuration(), retry))
+
+    /** Lists the jobs whose names begin with [prefix], with their last runs. */
+    @JvmOverloads
+    public fun jobs(prefix: String = ""): List<JobStatus> = blocking { client.jobs(prefix).map(::JobStatus) }
 
     /** A reader-writer lock by name. Sends nothing. */
     @JvmOverloads

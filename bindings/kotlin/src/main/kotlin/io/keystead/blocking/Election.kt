@@ -1,6 +1,7 @@
 package io.keystead.blocking
 
 import io.keystead.KeyValue
+import io.keystead.async.LeaderTask
 import io.keystead.async.limit
 import java.time.Duration
 
@@ -18,6 +19,12 @@ public class Election internal constructor(private val election: io.keystead.Ele
     @JvmOverloads
     public fun campaign(value: String, timeout: Duration? = null): Leadership =
         Leadership(blocking { election.campaign(value, timeout.limit()) })
+
+    /**
+     * Runs [task] on a thread of the library whenever this candidate leads, until the candidacy or the client is closed. Returns at once.
+     * A loss interrupts the task. The other rules are those of [io.keystead.Election.keepLeading].
+     */
+    public fun keepLeading(value: String, task: LeaderTask<Leadership>): Candidacy = Candidacy(election, value, task)
 
     /** The current leader's key, with the value that it proclaimed last. Null if there is no leader. */
     public fun leader(): KeyValue? = blocking { election.leader() }

@@ -8,6 +8,8 @@ internal object Log {
 
     fun warn(message: String, place: Place? = null) = logger.log(Level.WARNING, message, place)
 
+    fun error(message: String, cause: Throwable) = logger.log(Level.ERROR, message, cause)
+
     /** Blocks until the native library has a record, and logs it. */
     fun takeRecord() {
         val (level, message, dropped) = Request("Threads.nextRecord").now { optional { Triple(text(), text(), long()) } } ?: return
