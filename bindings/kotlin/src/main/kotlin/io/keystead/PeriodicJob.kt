@@ -51,7 +51,7 @@ public class PeriodicJob internal constructor(
      *
      * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end.
      *
-     * @throws DeadlineExceededException if that run still went on after a period and 70 s
+     * @throws KeysteadException of the kind [ErrorKind.DEADLINE_EXCEEDED] if that run still went on after a period and 70 s
      */
     public suspend fun start(tick: Tick): JobRun? = claim(tick)
 

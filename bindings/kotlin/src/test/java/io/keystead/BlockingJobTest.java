@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.fail;
 import io.keystead.blocking.Client;
 import io.keystead.junit.KeysteadExtension;
 import java.time.Duration;
+import java.time.Instant;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -32,6 +33,15 @@ class BlockingJobTest {
         }));
         assertFalse(job.run(run -> fail("it ran twice")));
         assertEquals("42 rows", client.jobs().get(0).getOutput());
+    }
+
+    @Test
+    void each_tick_runs_once(Client client) {
+        var job = client.job("report", DAY);
+        var monday = Instant.parse("2026-01-05T02:00:00Z");
+        assertTrue(job.run(Tick.scheduled(monday), run -> {}));
+        assertNull(job.start(Tick.scheduled(monday)));
+        assertTrue(job.run(Tick.scheduled(monday.plus(DAY)), run -> {}));
     }
 
     @Test

@@ -42,7 +42,7 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
      * Starts the run of [tick], which the caller must finish. The result is null if that tick has run or is running.
      *
      * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end. If that
-     * takes longer than a period and 70 s, it fails with a `DeadlineExceededException`.
+     * takes longer than a period and 70 s, it fails with [io.keystead.ErrorKind.DEADLINE_EXCEEDED].
      */
     public fun start(tick: Tick): CompletableFuture<JobRun?> = acquiring("the run of the job \"$name\"") { job.start(tick)?.let(::JobRun) }
 }

@@ -1,6 +1,7 @@
 package io.keystead.blocking
 
 import io.keystead.Loss
+import io.keystead.Tick
 import java.util.function.Consumer
 
 /**
@@ -22,12 +23,23 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
      */
     public fun run(body: Consumer<JobRun>): Boolean = record(blocking { job.start() }, body)
 
+    /** Like [run] for the run of [tick]. Returns false if that tick has run or is running. See [start] for the rules. */
+    public fun run(tick: Tick, body: Consumer<JobRun>): Boolean = record(blocking { job.start(tick) }, body)
+
     /**
      * Starts a run, which the caller must finish. Null if the job runs already or has run in this period.
      *
      * If the period ends soon, this waits for that, for five minutes at most.
      */
     public fun start(): JobRun? = blocking { job.start() }?.let(::JobRun)
+
+    /**
+     * Starts the run of [tick], which the caller must finish. Null if that tick has run or is running.
+     *
+     * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end. If that takes
+     * longer than a period and 70 s, it fails with [io.keystead.ErrorKind.DEADLINE_EXCEEDED].
+     */
+    public fun start(tick: Tick): JobRun? = blocking { job.start(tick) }?.let(::JobRun)
 
     private fun record(run: io.keystead.JobRun?, body: Consumer<JobRun>): Boolean {
         if (run != null) releasing { run.record { body.accept(JobRun(run)) } }
