@@ -1,4 +1,7 @@
-"""Packs the JVM's native library of one platform, and builds the one jar that has those of all platforms."""
+"""Packs the JVM's native library of one platform, and builds the one jar that has those of all platforms.
+
+The jars for frameworks are built with it.
+"""
 
 import shutil
 from pathlib import Path
@@ -7,6 +10,8 @@ from zipfile import ZIP_DEFLATED, ZipFile
 from .cargo import Build
 from .platforms import Platform
 from .project import LICENSES, ROOT, VERSION, licenses, run, scratch
+
+FRAMEWORKS = ("shedlock", "spring-boot-starter")
 
 
 def part(platform: Platform, out: Path) -> Path:
@@ -22,7 +27,7 @@ def pack_part(build: Build, out: Path) -> None:
 
 
 def assemble(platforms: list[Platform], out: Path) -> None:
-    project = ROOT / "bindings/kotlin"
+    frameworks = ROOT / "bindings/kotlin/frameworks"
     with scratch() as resources, scratch() as built:
         for platform in platforms:
             with ZipFile(part(platform, out)) as archive:
@@ -30,7 +35,13 @@ def assemble(platforms: list[Platform], out: Path) -> None:
         notices = licenses([platform.triple for platform in platforms], "keystead-kotlin")
         (resources / "META-INF" / LICENSES).write_text(notices, "utf-8")
         options = ["-Dmaven.test.skip", "-DskipTests", "-Dkotlin.compiler.daemon=false", f"-Dbuilt={built}"]
-        run("mvn", "-q", "-B", *options, "package", cwd=project, env={"KEYSTEAD_JAR_RESOURCES": resources})
-        for name in (f"keystead-client-{VERSION}.jar", f"keystead-client-{VERSION}-sources.jar"):
-            shutil.copy(built / name, out)
-    shutil.copy(project / "pom.xml", out / f"keystead-client-{VERSION}.pom")
+        run("mvn", "-q", "-B", *options, "package", cwd=frameworks, env={"KEYSTEAD_JAR_RESOURCES": resources})
+        copy_artifact("keystead-client", frameworks.parent, built, out)
+        for module in FRAMEWORKS:
+            copy_artifact(f"keystead-{module}", frameworks / module, built / f"keystead-{module}", out)
+
+
+def copy_artifact(name: str, project: Path, built: Path, out: Path) -> None:
+    shutil.copy(built / f"{name}-{VERSION}.jar", out)
+    shutil.copy(built / f"{name}-{VERSION}-sources.jar", out)
+    shutil.copy(project / "pom.xml", out / f"{name}-{VERSION}.pom")

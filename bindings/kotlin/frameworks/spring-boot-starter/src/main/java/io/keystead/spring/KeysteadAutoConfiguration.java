@@ -1,0 +1,62 @@
+package io.keystead.spring;
+
+import io.keystead.blocking.Client;
+import io.keystead.shedlock.KeysteadLockProvider;
+import net.javacrumbs.shedlock.core.LockProvider;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.ConfigurableBeanFactory;
+import org.springframework.beans.factory.config.EmbeddedValueResolver;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
+
+/** The beans of the starter. The three clients share one connection. An application's own bean of the same type takes the place of each. */
+@AutoConfiguration
+@EnableConfigurationProperties(KeysteadProperties.class)
+@Import(HealthConfiguration.class)
+public class KeysteadAutoConfiguration {
+    @Bean
+    @ConditionalOnMissingBean
+    Client keysteadClient(KeysteadProperties properties) {
+        return properties.connect();
+    }
+
+    @Bean(destroyMethod = "")
+    @ConditionalOnMissingBean
+    io.keystead.async.Client keysteadAsyncClient(Client client) {
+        return client.async();
+    }
+
+    @Bean(destroyMethod = "")
+    @ConditionalOnMissingBean
+    io.keystead.Client keysteadSuspendingClient(Client client) {
+        return client.suspending();
+    }
+
+    @Bean
+    @ConditionalOnProperty("keystead.registration.service")
+    ServiceRegistrar keysteadServiceRegistrar(Client client, KeysteadProperties properties, ApplicationContext context) {
+        return new ServiceRegistrar(client, properties.registration(), context);
+    }
+
+    @Bean
+    static OncePerTickPostProcessor keysteadOncePerTickPostProcessor(ObjectProvider<Client> client, ConfigurableBeanFactory beans) {
+        return new OncePerTickPostProcessor(client, new EmbeddedValueResolver(beans));
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = {"net.javacrumbs.shedlock.core.LockProvider", "io.keystead.shedlock.KeysteadLockProvider"})
+    static class ShedLock {
+        @Bean
+        @ConditionalOnMissingBean
+        LockProvider keysteadLockProvider(Client client) {
+            return new KeysteadLockProvider(client);
+        }
+    }
+}

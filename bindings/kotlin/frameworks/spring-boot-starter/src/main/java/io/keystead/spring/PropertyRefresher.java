@@ -1,0 +1,115 @@
+package io.keystead.spring;
+
+import io.keystead.CacheEvent;
+import io.keystead.Keys;
+import io.keystead.async.Cache;
+import io.keystead.blocking.Client;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.List;
+import java.util.Set;
+import org.springframework.beans.BeanUtils;
+import org.springframework.boot.context.properties.ConfigurationPropertiesBean;
+import org.springframework.boot.context.properties.ConfigurationPropertiesBindingPostProcessor;
+import org.springframework.boot.context.properties.bind.BindMethod;
+import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.SmartLifecycle;
+import org.springframework.core.NestedExceptionUtils;
+import org.springframework.util.ClassUtils;
+
+/** Keeps the {@link StoredProperties} up to date, and the beans that are bound to them. */
+final class PropertyRefresher implements SmartLifecycle {
+    private static final System.Logger LOG = System.getLogger("io.keystead.spring");
+
+    private final KeysteadProperties settings;
+    private final StoredProperties properties;
+    private final ApplicationContext context;
+
+    /** An unreachable cache would end. */
+    private final List<Cache> caches = new ArrayList<>();
+
+    /** Not the application's client, which may be a bean with another cluster or namespace than the properties came from. */
+    private volatile Client client;
+
+    PropertyRefresher(KeysteadProperties settings, StoredProperties properties, ApplicationContext context) {
+        this.settings = settings;
+        this.properties = properties;
+        this.context = context;
+    }
+
+    @Override
+    public void start() {
+        client = settings.connect();
+        try {
+            for (var prefix : properties.prefixes()) {
+                var cache = client.async().cache(Keys.prefix(prefix)).join();
+                caches.add(cache);
+                cache.subscribe(event -> refresh(prefix, event));
+            }
+        } catch (RuntimeException failure) {
+            stop();
+            throw failure;
+        }
+    }
+
+    @Override
+    public void stop() {
+        caches.forEach(Cache::close);
+        caches.clear();
+        if (client != null) client.close();
+        client = null;
+    }
+
+    @Override
+    public boolean isRunning() {
+        return client != null;
+    }
+
+    /** Before the web server and the schedulers, so that it stops after them. */
+    @Override
+    public int getPhase() {
+        return 0;
+    }
+
+    /** Each prefix has a listener, and they must not bind one bean at the same time. */
+    private synchronized void refresh(String prefix, CacheEvent event) {
+        var changed = event instanceof CacheEvent.State state
+                ? properties.replace(prefix, state.getView().getKvs())
+                : properties.apply(prefix, ((CacheEvent.Changes) event).getChanges());
+        if (changed.isEmpty()) return;
+        LOG.log(Level.INFO, "Properties have changed in the store: " + changed);
+        for (var bean : ConfigurationPropertiesBean.getAll(context).values()) {
+            if (concerns(bean, changed)) rebind(bean);
+        }
+        context.publishEvent(new PropertiesChangedEvent(Collections.unmodifiableSet(changed)));
+    }
+
+    private static boolean concerns(ConfigurationPropertiesBean bean, Set<String> changed) {
+        var prefix = ConfigurationPropertyName.of(bean.getAnnotation().prefix());
+        return changed.stream().anyMatch(name -> prefix.isAncestorOf(ConfigurationPropertyName.adapt(name, '.')));
+    }
+
+    private void rebind(ConfigurationPropertiesBean bean) {
+        if (bean.asBindTarget().getBindMethod() == BindMethod.VALUE_OBJECT) {
+            LOG.log(Level.WARNING, "The bean " + bean.getName() + " has no setters, so it keeps its properties until a restart");
+            return;
+        }
+        var binder = context.getBean(ConfigurationPropertiesBindingPostProcessor.class);
+        var type = ClassUtils.getUserClass(bean.getInstance());
+        try {
+            // Spring validates a bean only after it has changed it, so a copy goes first.
+            if (hasDefaultConstructor(type)) binder.postProcessBeforeInitialization(BeanUtils.instantiateClass(type), bean.getName());
+            binder.postProcessBeforeInitialization(bean.getInstance(), bean.getName());
+        } catch (RuntimeException failure) {
+            var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
+            LOG.log(Level.ERROR, "The bean " + bean.getName() + " refuses the properties in the store: " + cause, failure);
+        }
+    }
+
+    private static boolean hasDefaultConstructor(Class<?> type) {
+        return Arrays.stream(type.getDeclaredConstructors()).anyMatch(constructor -> constructor.getParameterCount() == 0);
+    }
+}

@@ -1,0 +1,47 @@
+package io.keystead.spring;
+
+import io.keystead.KeyValue;
+import io.keystead.Keys;
+import io.keystead.KeysteadException;
+import io.keystead.blocking.Client;
+import java.util.ArrayList;
+import java.util.List;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.context.ApplicationContextInitializer;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.env.StandardEnvironment;
+
+/**
+ * Adds the {@link StoredProperties} to the environment before any bean exists. An import in {@code spring.config.import} would run too
+ * early: it does not see the endpoints in the file of a profile.
+ */
+final class StoredPropertiesLoader implements ApplicationContextInitializer<ConfigurableApplicationContext> {
+    @Override
+    public void initialize(ConfigurableApplicationContext context) {
+        var settings = Binder.get(context.getEnvironment()).bindOrCreate(KeysteadProperties.PREFIX, KeysteadProperties.class);
+        if (settings.config().prefixes().isEmpty()) return;
+
+        var properties = new StoredProperties(settings.config().prefixes());
+        try (var client = settings.connect()) {
+            properties.prefixes().forEach(prefix -> properties.replace(prefix, read(client, prefix)));
+        }
+        // The command line, system properties and variables override the store, and the store overrides the files.
+        var sources = context.getEnvironment().getPropertySources();
+        if (sources.contains(StandardEnvironment.SYSTEM_ENVIRONMENT_PROPERTY_SOURCE_NAME)) {
+            sources.addAfter(StandardEnvironment.SYSTEM_ENVIRONMENT_PROPERTY_SOURCE_NAME, properties);
+        } else {
+            sources.addFirst(properties);
+        }
+        context.getBeanFactory().registerSingleton("keysteadPropertyRefresher", new PropertyRefresher(settings, properties, context));
+    }
+
+    private static List<KeyValue> read(Client client, String prefix) {
+        var kvs = new ArrayList<KeyValue>();
+        try {
+            client.scan(Keys.prefix(prefix), kvs::add);
+        } catch (KeysteadException failure) {
+            throw new IllegalStateException("Cannot read the properties below \"" + prefix + "\": " + failure.getMessage(), failure);
+        }
+        return kvs;
+    }
+}
