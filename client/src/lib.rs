@@ -320,6 +320,8 @@ pub use registry::check::{Check, Probe};
 pub use registry::chooser::Pick;
 pub use registry::endpoint::Endpoint;
 pub use registry::entry::{CheckFailure, RegistryEntry};
+pub use registry::maintenance::mark::{MaintenanceMark, MaintenanceTarget};
+pub use registry::maintenance::operator::{MaintenanceEnded, MaintenanceStarted};
 pub use registry::registration::{Register, Registration};
 pub use registry::resolver::{Resolve, Resolver};
 pub use registry::services::Service;

@@ -109,6 +109,8 @@ pub enum Failpoint {
     ReadBehindStore,
     /// A cache read uses a store revision that was requested before the read began.
     ReuseOlderRevision,
+    /// A registration writes its healthy key although it has read a mark of maintenance.
+    IgnoreMaintenance,
     /// A forked child drops a value that its parent created.
     DropInChild,
     /// A source agrees to the promotion of a second standby.
@@ -173,6 +175,7 @@ impl Failpoint {
         Failpoint::RetryInNewSlot,
         Failpoint::ReadBehindStore,
         Failpoint::ReuseOlderRevision,
+        Failpoint::IgnoreMaintenance,
         Failpoint::DropInChild,
         Failpoint::HandOverTwice,
         Failpoint::ForgetLostSource,
@@ -231,6 +234,7 @@ impl Failpoint {
             Failpoint::RetryInNewSlot => "retry_in_new_slot",
             Failpoint::ReadBehindStore => "read_behind_store",
             Failpoint::ReuseOlderRevision => "reuse_older_revision",
+            Failpoint::IgnoreMaintenance => "ignore_maintenance",
             Failpoint::DropInChild => "drop_in_child",
             Failpoint::HandOverTwice => "hand_over_twice",
             Failpoint::ForgetLostSource => "forget_lost_source",

@@ -11,12 +11,9 @@ use tokio::sync::{Mutex, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::entry::CheckFailure;
+use super::entry::{CheckFailure, MAX_REASON_BYTES};
 use crate::error::{Error, Result};
 
-/// The longest reason that is kept. It has room for an error with its causes, and keeps a response's body out of the
-/// store.
-const MAX_REASON_BYTES: usize = 512;
 const PANICKED: &str = "the check panicked";
 
 /// A health check for [`Client::register_checked`](crate::Client::register_checked).
@@ -181,6 +178,7 @@ impl Verdict {
             Err(reason) => Verdict::Failing(CheckFailure {
                 reason,
                 since: SystemTime::now(),
+                maintenance: false,
             }),
         }
     }

@@ -1,9 +1,9 @@
 //! The keys of one registration on one session: writes them, follows them, and tells what the registry holds.
 //!
 //! A claim takes the address's plain key if that is free, and otherwise a further key, until the plain one is free.
-//! Every write requires that both keys are as the claim last saw them, and reads them again. So a write may be
-//! repeated, and never replaces or deletes the key of another registration. Only a user with too few permissions for
-//! that writes blindly.
+//! Every write requires that both keys and the marks of maintenance are as the claim last saw them, and reads them
+//! again. So a write may be repeated, never replaces or deletes the key of another registration, and never offers an
+//! endpoint in maintenance. Only a user with too few permissions for that writes blindly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +12,16 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::time::{Instant, sleep};
 
-use super::entry::{self, CheckFailure};
+use super::entry::{self, CheckFailure, Follows};
 use super::lazy_watch::LazyWatch;
+use super::maintenance::follower::Follower;
 use super::reason::Reason;
+use super::slot::{Slot, delete};
 use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::key_range::{KeyRange, join};
-use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::Range;
 use crate::lock::queue_entry::{LATE_APPLY_LIMIT, is_transient};
@@ -47,6 +48,7 @@ pub(super) struct Claim {
     plain: Slot,
     further: Slot,
     reason: Reason,
+    marks: Follower,
     /// The revision at which the slots were seen; 0 while they are only assumed to be empty.
     revision: i64,
     /// The slots must be read again before the claim relies on them.
@@ -84,12 +86,6 @@ pub(super) enum Hold {
     Removed,
 }
 
-/// A key, and what the store had there.
-struct Slot {
-    key: Bytes,
-    seen: Option<KeyValue>,
-}
-
 impl<'a> Goal<'a> {
     fn failure(self) -> Option<&'a CheckFailure> {
         match self {
@@ -100,32 +96,32 @@ impl<'a> Goal<'a> {
 }
 
 impl Claim {
-    /// Sends nothing.
+    /// Sends nothing. A claim that `is_removed` continues the removal of an earlier one.
     pub(super) fn new(
         client: Client,
         subject: Subject,
         session: Arc<SessionHandle>,
         former_leases: Vec<i64>,
+        is_removed: bool,
     ) -> Claim {
         let plain = subject.key();
         let name = session.names().take(join(&plain, b"#"));
         let further = name.key(session.validity().lease());
         Claim {
             reason: Reason::new(subject.failing_key(&further)),
-            // `$` follows `#`, so the range has the plain key and all further ones.
+            // `$` follows `#`, so the range has the plain key, all further ones and the mark of the instance.
             watch: LazyWatch::new(KeyRange::between(plain.clone(), join(&plain, b"$"))),
-            plain: Slot {
-                key: plain,
-                seen: None,
-            },
-            further: Slot {
-                key: further,
-                seen: None,
-            },
+            plain: Slot::new(plain),
+            further: Slot::new(further),
+            marks: Follower::new(&subject),
             revision: 0,
             stale: !former_leases.is_empty(),
             unknown_write: None,
-            hold: Hold::None,
+            hold: if is_removed {
+                Hold::Removed
+            } else {
+                Hold::None
+            },
             blind: false,
             client,
             subject,
@@ -135,8 +131,30 @@ impl Claim {
         }
     }
 
-    /// Brings the registry to `goal`, and returns what the claim holds then. Sends nothing if it is there already. The
-    /// future may be dropped.
+    /// Asks whether the server would accept the healthy key, without writing it. A server checks the permissions for both
+    /// branches of a transaction.
+    ///
+    /// # Errors
+    /// The server refuses the key for good, or did not answer.
+    pub(super) async fn check_permission(&self) -> Result<()> {
+        let never = Txn::default().otherwise([Op::Put(self.healthy_put(&self.plain, None))]);
+        match self.client.txn(never).await {
+            Err(error) if error.kind != Kind::NoSpace => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Why an operator keeps the endpoint out of rotation, as of the last [`Claim::settle`].
+    pub(super) fn maintenance(&self) -> Option<CheckFailure> {
+        self.marks.failure()
+    }
+
+    pub(super) fn is_removed(&self) -> bool {
+        self.hold == Hold::Removed
+    }
+
+    /// Brings the registry to `goal`, or in maintenance to that reason, and returns what the claim holds then. Sends
+    /// nothing if it is there already. The future may be dropped.
     ///
     /// # Errors
     /// A request failed. The call may be repeated, also with another goal.
@@ -177,6 +195,14 @@ impl Claim {
         let notice = tokio::select! {
             notice = self.watch.next(&self.client, self.revision) => notice?,
             changed = self.reason.changed(&self.client) => return changed,
+            notice = self.marks.host_notice(&self.client, self.revision) => {
+                match notice? {
+                    Some(Notice::Events { events, .. }) if self.marks.is_changed_by(&events) => self.expect_maintenance(),
+                    Some(Notice::Reset { .. } | Notice::Resumed { .. }) => self.stale = true,
+                    _ => {}
+                }
+                return Ok(());
+            }
         };
         match notice {
             Some(Notice::Events { events, .. }) => self.apply(events),
@@ -224,13 +250,17 @@ impl Claim {
     async fn settle_guarded(&mut self, goal: Goal<'_>) -> Result<()> {
         let mut refusal = None;
         loop {
+            let maintenance = self.marks.failure();
+            if maintenance.is_some() && !matches!(self.hold, Hold::Key(_)) {
+                self.hold = Hold::None;
+            }
             if goal != Goal::Absent {
                 self.explain_absence().await?;
             }
-            let goal = if self.hold == Hold::Removed {
+            let goal = if goal == Goal::Absent || self.hold == Hold::Removed {
                 Goal::Absent
             } else {
-                goal
+                maintenance.as_ref().map_or(goal, Goal::Failing)
             };
             let mut writes = self.endpoint_writes(goal);
             let reason_write = self.reason_write(goal);
@@ -241,7 +271,14 @@ impl Claim {
                 if has_reason {
                     self.reason.forget();
                 }
-                match self.commit(writes).await {
+                let committed = self.commit(writes).await;
+                let is_denied = |error: &Error| error.kind == Kind::PermissionDenied;
+                if committed.as_ref().is_err_and(is_denied)
+                    && self.marks.skip_denied_hosts(&self.client).await?
+                {
+                    continue;
+                }
+                match committed {
                     Ok(true) if !only_reads => {}
                     Ok(_) => continue,
                     // The endpoint must leave and return even if its reason cannot be stored.
@@ -265,7 +302,7 @@ impl Claim {
     fn endpoint_writes(&self, goal: Goal<'_>) -> Vec<Op> {
         let (plain, further) = (self.plain.seen.as_ref(), self.further.seen.as_ref());
         let left_behind = plain.is_some_and(|kv| self.former_leases.contains(&kv.lease));
-        let put = |slot: &Slot| Op::Put(self.healthy_put(slot));
+        let put = |slot: &Slot| Op::Put(self.healthy_put(slot, Some(self.marks.follows())));
         let delete_own =
             |kv: Option<&KeyValue>| kv.filter(|kv| self.owns(kv)).map(|kv| delete(&kv.key));
         let writes = match goal {
@@ -285,24 +322,27 @@ impl Claim {
         self.reason
             .is_due(failure, Instant::now())
             .then(|| match failure {
-                Some(failure) => Op::Put(self.put(key, self.subject.failing_value(failure))),
+                Some(failure) => Op::Put(self.put(
+                    key,
+                    self.subject.failing_value(self.marks.follows(), failure),
+                )),
                 None => delete(key),
             })
     }
 
     /// Applies `writes` if the slots have not changed, and reads them. Returns whether they had not changed.
     async fn commit(&mut self, writes: Vec<Op>) -> Result<bool> {
-        let slots = [&self.plain, &self.further];
-        let unchanged = slots.map(|slot| {
-            let revision = slot.seen.as_ref().map_or(0, |kv| kv.mod_revision);
-            Compare::mod_revision(slot.key.clone(), Relation::Equal, revision)
-        });
-        let reads = slots.map(|slot| Op::Range(Range::new(KeyRange::key(slot.key.clone()))));
-        let txn = Txn::when(unchanged)
-            .then(writes.into_iter().chain(reads.clone()))
-            .otherwise(reads);
+        let slots = || {
+            [&self.plain, &self.further]
+                .into_iter()
+                .chain(&self.marks.slots)
+        };
+        let txn = Txn::when(slots().map(Slot::unchanged))
+            .then(writes.into_iter().chain(slots().map(Slot::read)))
+            .otherwise(slots().map(Slot::read));
         let mut answer = self.send(txn).await?;
-        for slot in [&mut self.further, &mut self.plain] {
+        let slots = [&mut self.plain, &mut self.further].into_iter();
+        for slot in slots.chain(&mut self.marks.slots).rev() {
             let Some(OpResult::Range(mut read)) = answer.results.pop() else {
                 return Err(Error::invalid_response(
                     "a transaction did not return its reads",
@@ -352,7 +392,7 @@ impl Claim {
         }
         let key = self.plain.key.clone();
         self.hold = if healthy {
-            let write = Txn::default().then([Op::Put(self.healthy_put(&self.plain))]);
+            let write = Txn::default().then([Op::Put(self.healthy_put(&self.plain, None))]);
             let was_blind = std::mem::replace(&mut self.blind, true);
             let written = self.send(write).await;
             self.blind = was_blind
@@ -380,6 +420,7 @@ impl Claim {
 
     /// Applies the events of one revision to the slots.
     fn apply(&mut self, events: Vec<Event>) {
+        let is_mark_changed = self.marks.is_changed_by(&events);
         for Event { kind, kv, .. } in events {
             let mut slots = [&mut self.plain, &mut self.further].into_iter();
             if let Some(slot) = slots.find(|slot| slot.key == kv.key)
@@ -389,6 +430,15 @@ impl Claim {
             }
         }
         self.update_hold(|_| Hold::Vanished);
+        if is_mark_changed {
+            self.expect_maintenance();
+        }
+    }
+
+    /// Maintenance has started or ended. Its operator deletes healthy keys, so a missing one is no removal.
+    fn expect_maintenance(&mut self) {
+        self.stale = true;
+        self.hold = Hold::None;
     }
 
     /// Derives the hold from the slots. `gone` gives the hold if the key has disappeared without an explanation.
@@ -441,7 +491,8 @@ impl Claim {
             self.check_lease().await?;
             sleep(REVOKE_LAG).await;
             self.check_lease().await?;
-            self.hold = Hold::Removed;
+            // The watch of the hosts may lag, so only a read rules out maintenance.
+            (self.hold, self.stale) = (Hold::Removed, true);
         }
         Ok(())
     }
@@ -473,8 +524,11 @@ impl Claim {
             && (kv.key == self.further.key || entry::sibling(&kv.value) == self.sibling())
     }
 
-    fn healthy_put(&self, slot: &Slot) -> Put {
-        self.put(&slot.key, self.subject.healthy_value(self.sibling()))
+    fn healthy_put(&self, slot: &Slot, follows: Option<Follows>) -> Put {
+        self.put(
+            &slot.key,
+            self.subject.healthy_value(follows, self.sibling()),
+        )
     }
 
     fn put(&self, key: &Bytes, value: Bytes) -> Put {
@@ -491,10 +545,6 @@ impl Claim {
     fn sibling(&self) -> u64 {
         self.name.number().into()
     }
-}
-
-fn delete(key: &Bytes) -> Op {
-    Op::Delete(Delete::new(KeyRange::key(key.clone())))
 }
 
 /// Whether the server may accept the same transaction with one write less.

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! The first two are the form of Go's `naming/endpoints`, which ignores fields that it does not know. The third can lie
-//! below the prefix of a shorter service's name; Go skips it there, because its `Op` is not a number.
+//! below the prefix of a shorter service's name; Go skips it there, because its `Op` is not a number. It skips
+//! the marks of maintenance for the same reason.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -23,8 +24,15 @@ use crate::process::{Process, from_unix_secs, unix_secs};
 
 /// What follows the service's name in the keys of failing endpoints.
 const FAILING: &[u8] = b"#failing";
+/// What follows the address in the key of an instance's mark of maintenance, and the `Op` of every mark.
+pub(super) const MARK_SUFFIX: &[u8] = b"#maintenance";
+pub(super) const MARK_OP: &str = "maintenance";
 
-/// One key of the registry: a registration of an endpoint, healthy or failing.
+/// The longest reason that is kept. It has room for an error with its causes, and keeps a response's body out of the
+/// store.
+pub(super) const MAX_REASON_BYTES: usize = 512;
+
+/// One key of the registry: a registration of an endpoint, healthy or failing, or the mark of an instance in maintenance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RegistryEntry {
@@ -32,7 +40,7 @@ pub struct RegistryEntry {
     pub service: Bytes,
     /// The address and its metadata.
     pub endpoint: Endpoint,
-    /// Why the endpoint's check fails; `None` for a healthy endpoint.
+    /// Why the endpoint is out of rotation; `None` for a healthy endpoint.
     pub failure: Option<CheckFailure>,
     /// The process that registered the endpoint; `None` if another kind of client did.
     pub process: Option<Process>,
@@ -42,10 +50,43 @@ pub struct RegistryEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CheckFailure {
-    /// What a failed check returned. This client keeps the first 512 bytes.
+    /// What a failed check returned. This client keeps the first 512 bytes. In maintenance it is
+    /// `in maintenance`, followed by a colon and the operator's reason if there is one.
     pub reason: String,
     /// When the endpoint began to count as failing, by the clock of its host. It is stored in whole seconds.
     pub since: SystemTime,
+    /// An operator has taken the endpoint out of rotation, whatever its check says: see
+    /// [`Client::start_maintenance`](crate::Client::start_maintenance).
+    pub maintenance: bool,
+}
+
+/// The widest marks of maintenance that a registration follows by itself. Its values tell that to operators.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Follows {
+    Instance,
+    Host,
+}
+
+impl CheckFailure {
+    pub(super) fn of_maintenance(reason: &str, since: SystemTime) -> CheckFailure {
+        CheckFailure {
+            reason: match reason {
+                "" => "in maintenance".to_owned(),
+                _ => format!("in maintenance: {reason}"),
+            },
+            since,
+            maintenance: true,
+        }
+    }
+}
+
+impl Follows {
+    /// `None` if the client that wrote the value follows no marks.
+    pub(super) fn of(value: &[u8]) -> Option<Follows> {
+        let value: Value = serde_json::from_slice(value).ok()?;
+        Follows::deserialize(&value["Follows"]).ok()
+    }
 }
 
 impl RegistryEntry {
@@ -61,7 +102,14 @@ impl RegistryEntry {
             let failure = CheckFailure {
                 reason: String::deserialize(fields.remove("Reason")?).ok()?,
                 since: from_unix_secs(fields.remove("Since")?).unwrap_or(UNIX_EPOCH),
+                maintenance: fields.get("Maintenance") == Some(&Value::Bool(true)),
             };
+            (service, endpoint, Some(failure))
+        } else if fields.get("Op").is_some_and(|op| op == MARK_OP) {
+            let endpoint = take_endpoint(&mut fields, "Address")?;
+            let service = before_address(key.strip_suffix(MARK_SUFFIX)?, &endpoint.address)?;
+            let since = from_unix_secs(fields.remove("Since")?).ok()?;
+            let failure = CheckFailure::of_maintenance(fields.get("Reason")?.as_str()?, since);
             (service, endpoint, Some(failure))
         } else {
             let endpoint = take_endpoint(&mut fields, "Addr")?;
@@ -76,6 +124,11 @@ impl RegistryEntry {
             failure,
             process: process.and_then(|process| Process::deserialize(process).ok()),
         })
+    }
+
+    /// Whether an operator has taken the endpoint out of rotation.
+    pub fn is_in_maintenance(&self) -> bool {
+        self.failure.as_ref().is_some_and(|it| it.maintenance)
     }
 }
 
@@ -116,13 +169,14 @@ pub(super) fn sibling(value: &[u8]) -> u64 {
 pub(super) struct Addresses {
     entries: Vec<RegistryEntry>,
     /// The index of each address's entry, and the rank of that entry.
-    known: HashMap<String, (usize, (bool, i64))>,
+    known: HashMap<String, (usize, (bool, bool, i64))>,
 }
 
 impl Addresses {
-    /// Adds the entry that was decoded from `kv`. A healthy entry replaces a failing one, and a newer an older one.
+    /// Adds the entry that was decoded from `kv`. A healthy entry ranks first, then one in maintenance, then a newer one.
     pub(super) fn add(&mut self, entry: RegistryEntry, kv: &KeyValue) {
-        let rank = (entry.failure.is_none(), kv.mod_revision);
+        let is_healthy = entry.failure.is_none();
+        let rank = (is_healthy, entry.is_in_maintenance(), kv.mod_revision);
         match self.known.entry(entry.endpoint.address.clone()) {
             Entry::Vacant(vacant) => {
                 vacant.insert((self.entries.len(), rank));
@@ -160,7 +214,12 @@ pub(super) fn key(service: &[u8], address: &str) -> Bytes {
 
 /// Encodes a healthy endpoint as Go does, with the process that registers it. `sibling` tells apart the registrations
 /// of one address that share a lease; the first has 0, which is not written.
-pub(super) fn encode(endpoint: &Endpoint, process: &Process, sibling: u64) -> Bytes {
+pub(super) fn encode(
+    endpoint: &Endpoint,
+    process: &Process,
+    follows: Option<Follows>,
+    sibling: u64,
+) -> Bytes {
     /// Go's fields come first, in its order. `Op` is left over from an older version of its package, and is always 0.
     #[derive(Serialize)]
     #[serde(rename_all = "PascalCase")]
@@ -170,6 +229,8 @@ pub(super) fn encode(endpoint: &Endpoint, process: &Process, sibling: u64) -> By
         metadata: &'a Value,
         process: &'a Process,
         #[serde(skip_serializing_if = "Option::is_none")]
+        follows: Option<Follows>,
+        #[serde(skip_serializing_if = "Option::is_none")]
         sibling: Option<u64>,
     }
     to_json(&Healthy {
@@ -177,6 +238,7 @@ pub(super) fn encode(endpoint: &Endpoint, process: &Process, sibling: u64) -> By
         addr: &endpoint.address,
         metadata: &endpoint.metadata,
         process,
+        follows,
         sibling: (sibling > 0).then_some(sibling),
     })
 }
@@ -184,7 +246,8 @@ pub(super) fn encode(endpoint: &Endpoint, process: &Process, sibling: u64) -> By
 /// Encodes a failing endpoint.
 pub(super) fn encode_failing(
     endpoint: &Endpoint,
-    process: &Process,
+    process: Option<&Process>,
+    follows: Option<Follows>,
     failure: &CheckFailure,
 ) -> Bytes {
     #[derive(Serialize)]
@@ -195,20 +258,27 @@ pub(super) fn encode_failing(
         reason: &'a str,
         #[serde(serialize_with = "unix_secs")]
         since: SystemTime,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        maintenance: bool,
         metadata: &'a Value,
-        process: &'a Process,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        process: Option<&'a Process>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        follows: Option<Follows>,
     }
     to_json(&Failing {
         op: "failing",
         address: &endpoint.address,
         reason: &failure.reason,
         since: failure.since,
+        maintenance: failure.maintenance,
         metadata: &endpoint.metadata,
         process,
+        follows,
     })
 }
 
-fn to_json(value: &impl Serialize) -> Bytes {
+pub(super) fn to_json(value: &impl Serialize) -> Bytes {
     let json = serde_json::to_string(value).expect("strings, numbers and JSON are JSON");
     // Go escapes characters that are special in HTML or JavaScript. In JSON they occur only inside strings.
     let mut escaped = String::with_capacity(json.len());
@@ -258,7 +328,7 @@ mod tests {
             let with_process = format!(
                 r#"{by_go},"Process":{{"host":"\u003cweb\u003e","program":"api","pid":7,"since":0}}}}"#
             );
-            assert_eq!(encode(&endpoint, &process, 0), with_process);
+            assert_eq!(encode(&endpoint, &process, None, 0), with_process);
             for value in [written, &with_process] {
                 assert_eq!(healthy_endpoint(value.as_bytes()), Some(endpoint.clone()));
             }
@@ -312,8 +382,9 @@ mod tests {
         let failure = CheckFailure {
             reason: "status 500".to_owned(),
             since: UNIX_EPOCH + std::time::Duration::from_secs(7),
+            maintenance: false,
         };
-        let value = encode_failing(&endpoint, &process, &failure);
+        let value = encode_failing(&endpoint, Some(&process), None, &failure);
         let start =
             r#"{"Op":"failing","Address":"a:1","Reason":"status 500","Since":7,"Metadata":null,"#;
         assert!(value.starts_with(start.as_bytes()), "{value:?}");

@@ -8,6 +8,7 @@
 //!
 //! `entry` defines the stored form of an `endpoint`. Each `registration` has a `task`, which decides what the registry
 //! should hold, and a `claim` for each session, which writes and follows the keys of its `subject` and its `reason`.
+//! `maintenance` keeps a claim from writing its healthy key.
 
 pub(crate) mod check;
 pub(crate) mod chooser;
@@ -15,10 +16,12 @@ mod claim;
 pub(crate) mod endpoint;
 pub(crate) mod entry;
 mod lazy_watch;
+pub(crate) mod maintenance;
 mod reason;
 pub(crate) mod registration;
 pub(crate) mod resolver;
 pub(crate) mod services;
+mod slot;
 pub(crate) mod state;
 mod subject;
 mod task;

@@ -49,8 +49,9 @@ impl Reason {
             (None, _) => self.may_exist,
             (Some(_), None) => true,
             (Some(failure), Some((written, at))) => {
+                let may_wait = !written.maintenance && !failure.maintenance;
                 written.since != failure.since
-                    || (written.reason != failure.reason && now - *at >= REWRITE_INTERVAL)
+                    || (written != failure && (!may_wait || now - *at >= REWRITE_INTERVAL))
             }
         }
     }
@@ -120,6 +121,7 @@ mod tests {
         let failure = |reason: &str, since_secs| CheckFailure {
             reason: reason.to_owned(),
             since: UNIX_EPOCH + Duration::from_secs(since_secs),
+            maintenance: false,
         };
         let (mut reason, now) = (Reason::new("key".into()), Instant::now());
         assert!(!reason.is_due(None, now));

@@ -52,6 +52,7 @@ pub struct Registration {
     limit: Duration,
     states: watch::Receiver<RegistrationState>,
     verdicts: watch::Receiver<Verdict>,
+    maintenance: watch::Receiver<Option<CheckFailure>>,
     /// Dropping it tells the task to remove the endpoint.
     keep: Mutex<Option<oneshot::Sender<()>>>,
     /// The result of the removal, once it has one.
@@ -59,8 +60,9 @@ pub struct Registration {
 }
 
 impl Client {
-    /// Registers an endpoint of a service. Resolvers find it once this method has returned. Several registrations may
-    /// have the same address, which stays in the registry while any of them does.
+    /// Registers an endpoint of a service. Resolvers find it once this method has returned, unless it is in
+    /// [maintenance](Client::start_maintenance). Several registrations may have the same address, which stays in the
+    /// registry while any of them does.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -115,7 +117,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// See [`Check::validate`] and [`Client::register`]. A check that fails is not an error.
+    /// See [`Check::validate`] and [`Client::register`]. A check that fails is not an error, and does not hide a
+    /// missing permission.
     pub async fn register_checked(&self, register: Register, check: Check) -> Result<Registration> {
         check.validate()?;
         self.start_registration(register, Some(check)).await
@@ -133,6 +136,7 @@ impl Client {
             None => Verdict::Healthy,
         });
         let (publisher, states) = watch::channel(RegistrationState::Lost(Loss::Revoked));
+        let (marked, maintenance) = watch::channel(None);
         let (keep, dropped) = oneshot::channel();
         let (withdrawn, withdrawal) = watch::channel(None);
         let (first, registered) = oneshot::channel();
@@ -142,6 +146,7 @@ impl Client {
             register.ttl,
             verdicts.clone(),
             publisher,
+            marked,
             first,
         );
         let checking = async move {
@@ -156,6 +161,7 @@ impl Client {
             limit: self.call_options().deadline,
             states,
             verdicts,
+            maintenance,
             keep: Mutex::new(Some(keep)),
             withdrawal,
         };
@@ -177,13 +183,14 @@ impl Registration {
         *self.states.borrow()
     }
 
-    /// Why the endpoint counts as failing, from its latest failed check; `None` while it counts as healthy. This
-    /// changes first, and the state follows when the cluster has stored the change.
+    /// Why the endpoint counts as failing, from its maintenance or else its latest failed check; `None` while it counts
+    /// as healthy. This changes first, and the state follows when the cluster has stored the change.
     pub fn failure(&self) -> Option<CheckFailure> {
-        match &*self.verdicts.borrow() {
+        let maintenance = self.maintenance.borrow().clone();
+        maintenance.or_else(|| match &*self.verdicts.borrow() {
             Verdict::Healthy => None,
             Verdict::Failing(failure) => Some(failure.clone()),
-        }
+        })
     }
 
     /// Waits until the state differs from `seen`, and returns it.

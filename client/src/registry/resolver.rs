@@ -66,8 +66,9 @@ pub struct Resolver {
 }
 
 struct Shared {
-    /// The service, if only its own endpoints count.
-    exact: Option<Bytes>,
+    resolve: Resolve,
+    /// An endpoint counts only if it has all of these.
+    tags: Vec<String>,
     decoded: Mutex<Decoded>,
 }
 
@@ -105,20 +106,41 @@ impl Client {
     /// See [`Client::cache`].
     pub async fn resolve_with(&self, resolve: Resolve) -> Result<Resolver> {
         let keys = KeyRange::prefix(entry::prefix(&resolve.service));
-        Ok(Resolver {
-            cache: self.cache(keys).await?,
-            shared: Arc::new(Shared {
-                exact: resolve.exact.then_some(resolve.service),
-                decoded: Mutex::new(Decoded {
-                    version: None,
-                    chooser: Chooser::new(resolve.zone, resolve.avoid_for),
-                }),
-            }),
-        })
+        Ok(Resolver::new(self.cache(keys).await?, resolve, Vec::new()))
     }
 }
 
 impl Resolver {
+    fn new(cache: Cache, resolve: Resolve, tags: Vec<String>) -> Resolver {
+        let decoded = Mutex::new(Decoded {
+            version: None,
+            chooser: Chooser::new(resolve.zone.clone(), resolve.avoid_for),
+        });
+        let shared = Arc::new(Shared {
+            resolve,
+            tags,
+            decoded,
+        });
+        Resolver { cache, shared }
+    }
+
+    /// Returns a resolver of only those endpoints that have all of these [tags](Endpoint::tags). It sends nothing,
+    /// because both share one cache; closing one closes both. Each avoids the failures that were reported to it.
+    ///
+    /// ```no_run
+    /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
+    /// let db = client.resolve("services/db").await?;
+    /// let (primary, replicas) = (db.with_tags(["primary"]), db.with_tags(["replica"]));
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn with_tags(&self, tags: impl IntoIterator<Item = impl Into<String>>) -> Resolver {
+        let mut all = self.shared.tags.clone();
+        all.extend(tags.into_iter().map(Into::into));
+        Resolver::new(self.cache.clone(), self.shared.resolve.clone(), all)
+    }
+
     /// Returns the healthy endpoints in key order, including those that [`Resolver::pick`] avoids. An address with
     /// several registrations appears once, with the metadata that was written last. Values that are not valid endpoints
     /// are skipped.
@@ -183,12 +205,12 @@ impl Resolver {
     }
 
     fn decode(&self) -> Result<Arc<[Endpoint]>> {
-        let exact = self.shared.exact.as_ref();
+        let Shared { resolve, tags, .. } = &*self.shared;
         let mut addresses = Addresses::default();
         for kv in self.cache.range(self.cache.keys().clone())?.kvs {
             if let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value)
                 && entry.failure.is_none()
-                && exact.is_none_or(|service| *service == entry.service)
+                && (!resolve.exact || resolve.service == entry.service)
             {
                 addresses.add(entry, &kv);
             }
@@ -196,6 +218,7 @@ impl Resolver {
         Ok(addresses
             .into_entries()
             .map(|entry| entry.endpoint)
+            .filter(|endpoint| tags.iter().all(|tag| endpoint.has_tag(tag)))
             .collect())
     }
 }

@@ -18,7 +18,8 @@ pub struct Service {
     pub name: Bytes,
     /// The addresses that have a healthy registration.
     pub healthy: Vec<RegistryEntry>,
-    /// The addresses whose registrations are all failing. Each entry has a `failure`.
+    /// The addresses whose registrations are all failing, and those [in maintenance](RegistryEntry::is_in_maintenance).
+    /// Each entry has a `failure`.
     pub failing: Vec<RegistryEntry>,
 }
 

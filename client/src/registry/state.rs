@@ -16,11 +16,12 @@ pub enum RegistrationState {
     /// The session was lost for this reason. The endpoint is not registered, or will disappear soon. It is being
     /// registered again.
     Lost(Loss),
-    /// The endpoint is not registered because its check fails: see
-    /// [`Registration::failure`](crate::Registration::failure). It returns when the check passes.
+    /// The endpoint is not registered because its check fails or it is in maintenance: see
+    /// [`Registration::failure`](crate::Registration::failure). It returns when neither is the case.
     Failing,
     /// Another client deleted the key of the healthy endpoint. The deletion may be intended, so the endpoint is not
-    /// registered again unless its session is lost.
+    /// registered again, not even after an outage. It returns when maintenance of it ends, or when the cluster
+    /// revokes or forgets its lease.
     Removed,
     /// This process has withdrawn the endpoint. The state does not change again.
     Withdrawn,

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 use super::endpoint::Endpoint;
-use super::entry::{self, CheckFailure};
+use super::entry::{self, CheckFailure, Follows};
+use super::maintenance::mark::MaintenanceTarget;
 use crate::error::{Error, Result};
 use crate::process::Process;
 
@@ -27,7 +28,7 @@ impl Subject {
             endpoint,
             process,
         };
-        if !subject.is_offered_by(&subject.healthy_value(0)) {
+        if !subject.is_offered_by(&subject.healthy_value(None, 0)) {
             return Err(Error::invalid(
                 "an endpoint's metadata is nested too deeply",
             ));
@@ -39,6 +40,14 @@ impl Subject {
             );
         }
         Ok(subject)
+    }
+
+    pub(super) fn service(&self) -> &Bytes {
+        &self.service
+    }
+
+    pub(super) fn maintenance_targets(&self) -> Vec<MaintenanceTarget> {
+        MaintenanceTarget::covering(&self.service, &self.endpoint, Some(&self.process))
     }
 
     /// The plain key, `SERVICE/ADDRESS`.
@@ -54,12 +63,12 @@ impl Subject {
             .into()
     }
 
-    pub(super) fn healthy_value(&self, sibling: u64) -> Bytes {
-        entry::encode(&self.endpoint, &self.process, sibling)
+    pub(super) fn healthy_value(&self, follows: Option<Follows>, sibling: u64) -> Bytes {
+        entry::encode(&self.endpoint, &self.process, follows, sibling)
     }
 
-    pub(super) fn failing_value(&self, failure: &CheckFailure) -> Bytes {
-        entry::encode_failing(&self.endpoint, &self.process, failure)
+    pub(super) fn failing_value(&self, follows: Follows, failure: &CheckFailure) -> Bytes {
+        entry::encode_failing(&self.endpoint, Some(&self.process), Some(follows), failure)
     }
 
     /// Whether resolvers find the endpoint's address in `value`.

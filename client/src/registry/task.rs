@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::check::Verdict;
 use super::claim::{Claim, Goal, Hold};
+use super::entry::CheckFailure;
 use super::state::RegistrationState;
 use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
@@ -28,6 +29,8 @@ pub(super) struct RegistrationTask {
     session_source: SessionSource,
     verdicts: watch::Receiver<Verdict>,
     states: watch::Sender<RegistrationState>,
+    /// Why an operator keeps the endpoint out of rotation.
+    maintenance: watch::Sender<Option<CheckFailure>>,
     /// The caller that waits for the first write, and its deadline.
     first: Option<(oneshot::Sender<Result<()>>, Instant)>,
     /// Why the last session was lost, until the endpoint is registered again.
@@ -48,6 +51,7 @@ impl RegistrationTask {
         ttl: Duration,
         verdicts: watch::Receiver<Verdict>,
         states: watch::Sender<RegistrationState>,
+        maintenance: watch::Sender<Option<CheckFailure>>,
         first: oneshot::Sender<Result<()>>,
     ) -> RegistrationTask {
         RegistrationTask {
@@ -57,6 +61,7 @@ impl RegistrationTask {
             session_source: SessionSource::Shared(ttl),
             verdicts,
             states,
+            maintenance,
             loss: None,
             lost_sessions: Vec::new(),
             failures: 0,
@@ -98,6 +103,7 @@ impl RegistrationTask {
 
     /// Registers the endpoint with one session after another. Returns when it must not be registered any more.
     async fn keep(&mut self, claim: &mut Option<Claim>) -> ControlFlow<(), Infallible> {
+        let mut is_removed = false;
         loop {
             let session = match self.session_source.handle(&self.client).await {
                 Ok(session) => session,
@@ -116,6 +122,7 @@ impl RegistrationTask {
                 self.subject.clone(),
                 session.clone(),
                 former_leases,
+                is_removed,
             );
             let lost = tokio::select! {
                 biased;
@@ -128,7 +135,9 @@ impl RegistrationTask {
                 // caller drops the registration.
                 None => session.validity().lost().await,
             };
-            *claim = None;
+            // A removal outlasts an outage. But a lease that the cluster has ended may itself have deleted the key.
+            is_removed = claim.take().is_some_and(|claim| claim.is_removed())
+                && matches!(loss, Loss::Expired | Loss::Paused);
             self.publish(RegistrationState::Lost(loss));
             if lost.is_none() || session.is_closed() {
                 return ControlFlow::Break(());
@@ -163,6 +172,10 @@ impl RegistrationTask {
             Verdict::Healthy => Goal::Healthy,
             Verdict::Failing(failure) => Goal::Failing(failure),
         };
+        // The caller must learn of a refusal now, and not only when the check first passes.
+        if self.first.is_some() && goal != Goal::Healthy {
+            claim.check_permission().await?;
+        }
         let before = *self.states.borrow();
         let state = match claim.settle(goal).await? {
             Hold::Key(_) if matches!(before, RegistrationState::Registered { .. }) => before,
@@ -173,6 +186,7 @@ impl RegistrationTask {
             Hold::None => RegistrationState::Failing,
             Hold::Missing { .. } | Hold::Vanished | Hold::Removed => RegistrationState::Removed,
         };
+        self.maintenance.send_replace(claim.maintenance());
         if self.publish(state) {
             self.log(before, state, &verdict);
         }
@@ -218,6 +232,14 @@ impl RegistrationTask {
 
     fn log(&self, before: RegistrationState, state: RegistrationState, verdict: &Verdict) {
         let key = self.subject.key();
+        if let Some(CheckFailure { reason, .. }) = &*self.maintenance.borrow() {
+            tracing::info!(
+                ?key,
+                ?reason,
+                "an endpoint is not registered during its maintenance"
+            );
+            return;
+        }
         match (before, state, verdict) {
             (_, RegistrationState::Removed, _) => {
                 tracing::warn!(?key, "another client has removed a registration")

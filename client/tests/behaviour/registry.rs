@@ -148,6 +148,28 @@ async fn registering_and_withdrawing_take_one_transaction_each() {
 }
 
 #[tokio::test]
+async fn an_endpoint_in_maintenance_is_never_offered() {
+    let (member, store) = member(Store::run).await;
+    let mark = json!({"Op": "maintenance", "Host": "10.0.0.1", "Reason": "kernel", "Since": 7});
+    let mark = KeyValue {
+        key: "services/#maintenance/10.0.0.1".into(),
+        value: mark.to_string().into(),
+        mod_revision: 2,
+        ..Default::default()
+    };
+    store.kvs().insert(mark.key.clone(), mark);
+    let client = member.client();
+    let registered = client.register("services/api", endpoint()).await;
+    let registration = registered.expect("registered");
+    assert!(!store.kvs().contains_key(KEY.as_bytes()));
+    let failure = registration.failure().expect("it is out of rotation");
+    assert_eq!(
+        (failure.maintenance, &*failure.reason),
+        (true, "in maintenance: kernel")
+    );
+}
+
+#[tokio::test]
 async fn withdrawing_spares_a_key_that_was_replaced_unnoticed() {
     let (member, store) = member(Store::run).await;
     let client = member.client();

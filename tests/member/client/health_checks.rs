@@ -341,7 +341,7 @@ async fn a_user_with_few_permissions_still_registers_and_leaves() {
     .await;
 }
 
-fn as_user(server: &Server, user: &str) -> Client {
+pub(super) fn as_user(server: &Server, user: &str) -> Client {
     let client = Client::lazy(ConnectOptions {
         credentials: Some(Credentials::new(user, "secret")),
         ..ConnectOptions::new([format!("http://{}", server.address())])

@@ -27,6 +27,7 @@ mod pause;
 mod recipes;
 mod registry;
 mod relay;
+mod rotation;
 mod scan;
 mod session;
 mod stm;

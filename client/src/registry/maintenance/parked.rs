@@ -1,0 +1,89 @@
+//! Keeps the key of a client that does not follow marks, such as Go's or a plain `put`, until its maintenance ends. This
+//! file does no I/O.
+//!
+//! ```text
+//!   SERVICE/NAME   becomes   SERVICE#failing/ADDRESS#parked-NAME   {"Op":"failing",...,"Parked":VALUE}
+//! ```
+//!
+//! Both keys have the same lease, so the endpoint of a client that dies meanwhile does not return.
+
+use keystead_proto::mvccpb::KeyValue;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode, percent_encode};
+use serde_json::{Map, Value};
+
+use crate::kv::put::Put;
+use crate::registry::entry::{self, CheckFailure, RegistryEntry};
+
+const ID_PREFIX: &str = "#parked-";
+const FIELD: &str = "Parked";
+/// The ID of a failing endpoint's key must have no `#` and no slash.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%').add(b'#').add(b'/');
+
+/// The write that keeps the healthy `kv`, from which `entry` was decoded.
+pub(super) fn park(kv: &KeyValue, entry: &RegistryEntry, failure: &CheckFailure) -> Put {
+    let name = percent_encode(&kv.key[entry::prefix(&entry.service).len()..], ESCAPED);
+    let key = [key_prefix(entry), name.to_string().into_bytes()].concat();
+    let failing = entry::encode_failing(&entry.endpoint, entry.process.as_ref(), None, failure);
+    let mut fields: Map<String, Value> = serde_json::from_slice(&failing).unwrap_or_default();
+    fields.insert(FIELD.to_owned(), String::from_utf8_lossy(&kv.value).into());
+    Put {
+        lease: kv.lease,
+        ..Put::new(key, entry::to_json(&fields))
+    }
+}
+
+/// The write that undoes [`park`]; `None` if `kv` is not a parked key.
+pub(super) fn unpark(kv: &KeyValue, entry: &RegistryEntry) -> Option<Put> {
+    let name = percent_decode(kv.key.strip_prefix(&key_prefix(entry)[..])?);
+    let key: Vec<u8> = entry::prefix(&entry.service)
+        .into_iter()
+        .chain(name)
+        .collect();
+    let fields: Value = serde_json::from_slice(&kv.value).ok()?;
+    Some(Put {
+        lease: kv.lease,
+        ..Put::new(key, fields[FIELD].as_str()?.to_owned())
+    })
+}
+
+fn key_prefix(entry: &RegistryEntry) -> Vec<u8> {
+    let (service, address) = (
+        entry::failing_prefix(&entry.service),
+        &entry.endpoint.address,
+    );
+    [&service, address.as_bytes(), ID_PREFIX.as_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn a_parked_key_is_in_maintenance_and_returns_as_it_was() {
+        let value = r#"{ "Addr": "http://a/b", "Metadata": {"z": 1.0, "a": "é"} }"#;
+        for key in [&b"svc/api/http://a/b#2a"[..], b"svc/api/%41 \xff"] {
+            let kv = KeyValue {
+                key: Bytes::from_static(key),
+                value: value.into(),
+                lease: 7,
+                ..KeyValue::default()
+            };
+            let healthy = RegistryEntry::decode(&kv.key, &kv.value).expect("an entry");
+            let put = park(&kv, &healthy, &CheckFailure::of_maintenance("", UNIX_EPOCH));
+            let parked = KeyValue {
+                key: put.key,
+                value: put.value,
+                lease: put.lease,
+                ..KeyValue::default()
+            };
+            let entry = RegistryEntry::decode(&parked.key, &parked.value).expect("an entry");
+            assert!(entry.is_in_maintenance() && entry.endpoint == healthy.endpoint);
+            let back = unpark(&parked, &entry).expect("it is parked");
+            assert_eq!((back.key, back.value, back.lease), (kv.key, kv.value, 7));
+        }
+    }
+}
