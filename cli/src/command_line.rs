@@ -27,6 +27,7 @@ use crate::commands::hashkv::Hashkv;
 use crate::commands::init::Init;
 use crate::commands::lease::Lease;
 use crate::commands::lock::Lock;
+use crate::commands::maintenance::Maintenance;
 use crate::commands::make_mirror::MakeMirror;
 use crate::commands::manual::Manual;
 use crate::commands::member::MemberCommand;
@@ -83,6 +84,8 @@ enum Command {
     Register(RegisterCommand),
     Resolve(ResolveCommand),
     Services(Services),
+    #[command(subcommand)]
+    Maintenance(Maintenance),
     Dns(Dns),
     Init(Init),
     #[command(subcommand)]
@@ -218,6 +221,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Register(register) => register.run(context).await,
         Command::Resolve(resolve) => resolve.run(context).await,
         Command::Services(services) => services.run(context).await,
+        Command::Maintenance(maintenance) => maintenance.run(context).await,
         Command::Dns(dns) => dns.run(context).await,
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,

@@ -19,6 +19,7 @@ pub mod hashkv;
 pub mod init;
 pub mod lease;
 pub mod lock;
+pub mod maintenance;
 pub mod make_mirror;
 pub mod manual;
 pub mod member;

@@ -4,7 +4,8 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
-use keystead_client::{Kind, Resolve, Resolver, Service};
+use clap::builder::NonEmptyStringValueParser;
+use keystead_client::{Kind, RegistryEntry, Resolve, Resolver, Service};
 use tokio::time::timeout;
 
 use crate::child::StopSignals;
@@ -26,10 +27,13 @@ Example: keystead resolve services/api")]
 pub struct ResolveCommand {
     /// The name of the service
     service: OsString,
+    /// Print only the endpoints with this tag. If it is repeated, they must have all tags
+    #[arg(long = "tag", value_name = "TAG", value_parser = NonEmptyStringValueParser::new())]
+    tags: Vec<String>,
     /// Print the list again after every change. An empty line ends each list
     #[arg(long)]
     watch: bool,
-    /// Also show the failing endpoints with their reasons, and the process of each endpoint
+    /// Also show the endpoints that fail or are in maintenance with their reasons, and the process of each endpoint
     #[arg(long)]
     all: bool,
     /// Include the services below this one, such as api/admin for api, as Go's resolver does
@@ -48,7 +52,7 @@ impl ResolveCommand {
             };
         }
         if self.all {
-            let service = context.client.service(bytes(&self.service)).await?;
+            let service = self.read(&context).await?;
             context.print(&Answer::Service(&service))?;
             return match service.healthy.is_empty() {
                 true => Err(CommandError::new(Exit::NoEndpoint, self.why_empty(None))),
@@ -61,7 +65,7 @@ impl ResolveCommand {
             return Ok(());
         }
         // The user may lack the permission for the failing endpoints.
-        let service = context.client.service(bytes(&self.service)).await.ok();
+        let service = self.read(&context).await.ok();
         Err(CommandError::new(
             Exit::NoEndpoint,
             self.why_empty(service.as_ref()),
@@ -73,18 +77,48 @@ impl ResolveCommand {
             exact: !self.nested,
             ..Resolve::new(bytes(&self.service))
         };
-        Ok(context.client.resolve_with(resolve).await?)
+        let resolver = context.client.resolve_with(resolve).await?;
+        Ok(resolver.with_tags(&self.tags))
+    }
+
+    /// Reads the endpoints that have the tags, whatever their state.
+    async fn read(&self, context: &Context) -> keystead_client::Result<Service> {
+        let mut service = context.client.service(bytes(&self.service)).await?;
+        let has_tags = |it: &RegistryEntry| self.tags.iter().all(|tag| it.endpoint.has_tag(tag));
+        service.healthy.retain(has_tags);
+        service.failing.retain(has_tags);
+        Ok(service)
     }
 
     fn why_empty(&self, service: Option<&Service>) -> String {
         let name = self.service.to_string_lossy();
-        let hint = match service.map(|service| service.failing.len()) {
+        let counts = service.map(|Service { failing, .. }| {
+            let maintenance = failing.iter().filter(|it| it.is_in_maintenance()).count();
+            (failing.len() - maintenance, maintenance)
+        });
+        let hint = match counts {
             None => String::new(),
-            Some(0) if name.ends_with('/') => "; try the name without its last slash".to_owned(),
-            Some(0) => "; `keystead services` lists the services".to_owned(),
-            Some(count) => format!(", and {count} failing; --all shows why"),
+            Some((0, 0)) if name.ends_with('/') => {
+                "; try the name without its last slash".to_owned()
+            }
+            Some((0, 0)) if !self.tags.is_empty() => {
+                "; without --tag, `-w table` shows all tags".to_owned()
+            }
+            Some((0, 0)) => "; `keystead services` lists the services".to_owned(),
+            Some((failing, 0)) => format!(", and {failing} failing; --all shows why"),
+            Some((0, maintenance)) => {
+                format!(", and {maintenance} in maintenance; --all shows why")
+            }
+            Some((failing, maintenance)) => {
+                format!(", {failing} failing and {maintenance} in maintenance; --all shows why")
+            }
         };
-        format!("{name:?} has no healthy endpoint{hint}")
+        let tags = match &self.tags[..] {
+            [] => String::new(),
+            [tag] => format!(" with the tag {tag:?}"),
+            tags => format!(" with the tags {tags:?}"),
+        };
+        format!("{name:?} has no healthy endpoint{tags}{hint}")
     }
 
     /// Prints every new list. Returns only an error.
@@ -118,7 +152,7 @@ impl ResolveCommand {
     }
 
     async fn read_if_reachable(&self, context: &Context) -> Result<Option<Service>> {
-        match context.client.service(bytes(&self.service)).await {
+        match self.read(context).await {
             Ok(service) => Ok(Some(service)),
             // A compaction can come between the reads of one service.
             Err(error)

@@ -8,7 +8,7 @@ use crate::command_error::Result;
 use crate::context::{Context, bytes};
 use crate::output::answer::Answer;
 
-/// Lists the services, with the numbers of their healthy and failing endpoints
+/// Lists the services, and counts their endpoints that are healthy, failing or in maintenance
 #[derive(Args)]
 #[command(after_help = "\
 Without a prefix, the command reads every key of the store.

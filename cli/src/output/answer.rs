@@ -6,8 +6,8 @@ use std::time::Duration;
 use keystead_backup::Listing;
 use keystead_client::{
     AddedMember, Alarm, AuthStatus, ClusterVersion, DeleteResult, Endpoint, Event, Granted, Hash,
-    Header, JobStatus, Leases, LockQueue, Members, PutResult, RangeResult, Role, Roles, Service,
-    Status, TimeToLive, TxnResult, User, Users,
+    Header, JobStatus, Leases, LockQueue, MaintenanceMark, Members, PutResult, RangeResult, Role,
+    Roles, Service, Status, TimeToLive, TxnResult, User, Users,
 };
 use keystead_proto::replication::{
     AbortResponse, DemoteResponse, PromoteResponse, ResumeResponse, StatusResponse,
@@ -152,6 +152,8 @@ pub enum Answer<'a> {
     Services(&'a [Service]),
     /// The result of `status`.
     Verdict(&'a Report),
+    /// The result of `maintenance list`.
+    Marks(&'a [MaintenanceMark]),
     /// The result of `standby status`.
     Standby(&'a StatusResponse),
     /// The result of `standby promote`.

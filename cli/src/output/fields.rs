@@ -194,6 +194,7 @@ pub(super) fn write(
         | Answer::Demoted(_)
         | Answer::Aborted(_)
         | Answer::Resumed(_)
+        | Answer::Marks(_)
         | Answer::Service(_)
         | Answer::Services(_) => {
             return Ok(Written::Unsupported);

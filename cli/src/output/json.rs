@@ -130,6 +130,7 @@ pub(super) fn write(
         Answer::Certificates(all) => super::certificates::json(all),
         Answer::Jobs(jobs) => coordination::jobs_json(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
+        Answer::Marks(marks) => registry::marks_json(marks, printer.hex),
         Answer::Service(service) => registry::entries_json(service),
         Answer::Services(services) => registry::services_json(services, printer.hex),
         Answer::Verdict(report) => super::verdict::json(report),

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use keystead_client::{Endpoint, RegistryEntry, Service};
+use keystead_client::{Endpoint, MaintenanceMark, MaintenanceTarget, RegistryEntry, Service};
 use serde_json::{Value, json};
 
 use super::coordination::{json_text, text, time};
@@ -60,26 +60,54 @@ pub(super) fn entry_rows(service: &Service) -> Table {
     }
 }
 
-/// Prints the rows of [`entry_rows`] without the empty cells at their ends.
-pub(super) fn entry_lines(out: &mut impl Write, service: &Service) -> io::Result<()> {
-    for mut row in entry_rows(service).rows {
+/// Prints the rows of a table without the empty cells at their ends.
+pub(super) fn lines(out: &mut impl Write, table: Table) -> io::Result<()> {
+    for mut row in table.rows {
         while row.pop_if(|cell| cell.is_empty()).is_some() {}
         writeln!(out, "{}", row.join(", "))?;
     }
     Ok(())
 }
 
+/// The column of maintenance appears only while there is some.
 pub(super) fn service_rows(services: &[Service], hex: bool) -> Table {
+    let columns: &[&str] = match services
+        .iter()
+        .flat_map(entries)
+        .any(RegistryEntry::is_in_maintenance)
+    {
+        true => &["service", "healthy", "failing", "in maintenance"],
+        false => &["service", "healthy", "failing"],
+    };
     let rows = services.iter().map(|service| {
-        let (healthy, failing) = (service.healthy.len(), service.failing.len());
+        let mut row = vec![text(&service.name, hex)];
+        row.extend(counts(service).map(|count| count.to_string()));
+        row.truncate(columns.len());
+        row
+    });
+    Table {
+        columns,
+        rows: rows.collect(),
+    }
+}
+
+/// The reason may contain commas, so it is last.
+pub(super) fn mark_rows(marks: &[MaintenanceMark], hex: bool) -> Table {
+    let rows = marks.iter().map(|mark| {
+        let (kind, services, place) = match &mark.target {
+            MaintenanceTarget::Instance { service, address } => ("instance", service, address),
+            MaintenanceTarget::Host { prefix, host } => ("host", prefix, host),
+        };
         vec![
-            text(&service.name, hex),
-            healthy.to_string(),
-            failing.to_string(),
+            kind.to_owned(),
+            text(services, hex),
+            cell(place),
+            time(mark.since),
+            cell(&mark.reason),
         ]
     });
     Table {
-        columns: &["service", "healthy", "failing"],
+        columns: &["kind", "service", "address", "since", "reason"],
         rows: rows.collect(),
     }
 }
@@ -91,12 +119,12 @@ pub(super) fn service_lines(
     hex: bool,
 ) -> io::Result<()> {
     for service in services {
-        let (healthy, failing) = (service.healthy.len(), service.failing.len());
-        writeln!(
-            out,
-            "{}, {healthy} healthy, {failing} failing",
-            text(&service.name, hex)
-        )?;
+        let (name, [healthy, failing, maintenance]) = (text(&service.name, hex), counts(service));
+        write!(out, "{name}, {healthy} healthy, {failing} failing")?;
+        match maintenance {
+            0 => writeln!(out)?,
+            _ => writeln!(out, ", {maintenance} in maintenance")?,
+        }
     }
     Ok(())
 }
@@ -126,13 +154,39 @@ pub(super) fn entries_json(service: &Service) -> String {
 
 pub(super) fn services_json(services: &[Service], hex: bool) -> String {
     let services = services.iter().map(|service| {
+        let [healthy, failing, maintenance] = counts(service);
         json!({
             "name": json_text(&service.name, hex),
-            "healthy": service.healthy.len(),
-            "failing": service.failing.len(),
+            "healthy": healthy,
+            "failing": failing,
+            "maintenance": maintenance,
         })
     });
     services.collect::<Value>().to_string()
+}
+
+pub(super) fn marks_json(marks: &[MaintenanceMark], hex: bool) -> String {
+    let marks = marks.iter().map(|mark| {
+        let mut fields = match &mark.target {
+            MaintenanceTarget::Instance { service, address } => {
+                json!({"service": json_text(service, hex), "address": address})
+            }
+            MaintenanceTarget::Host { prefix, host } => {
+                json!({"prefix": json_text(prefix, hex), "host": host})
+            }
+        };
+        fields["since"] = time(mark.since).into();
+        fields["reason"] = mark.reason.as_str().into();
+        fields
+    });
+    marks.collect::<Value>().to_string()
+}
+
+/// The numbers of the endpoints that are healthy, failing and in maintenance.
+fn counts(service: &Service) -> [usize; 3] {
+    let maintenance = entries(service).filter(|it| it.is_in_maintenance()).count();
+    let failing = service.failing.len() - maintenance;
+    [service.healthy.len(), failing, maintenance]
 }
 
 fn entries(service: &Service) -> impl Iterator<Item = &RegistryEntry> {
@@ -142,6 +196,7 @@ fn entries(service: &Service) -> impl Iterator<Item = &RegistryEntry> {
 fn state(entry: &RegistryEntry) -> &'static str {
     match entry.failure {
         None => "healthy",
+        Some(_) if entry.is_in_maintenance() => "maintenance",
         Some(_) => "failing",
     }
 }

@@ -62,7 +62,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
             members.header.cluster_id
         )?,
         Answer::Health(endpoints) => health(out, printer, endpoints)?,
-        Answer::Locks([]) | Answer::Services([]) => {}
+        Answer::Locks([]) | Answer::Services([]) | Answer::Marks([]) => {}
         Answer::Service(service) if service.healthy.is_empty() && service.failing.is_empty() => {}
         Answer::Members(_)
         | Answer::Statuses(_)
@@ -70,6 +70,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         | Answer::FileStatus(_)
         | Answer::FileHash(_)
         | Answer::Locks(_)
+        | Answer::Marks(_)
         | Answer::Service(_)
         | Answer::Services(_)
             if printer.is_interactive() =>
@@ -91,7 +92,8 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Certificates(all) => lines(out, &super::certificates::rows(all))?,
         Answer::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
         Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
-        Answer::Service(service) => registry::entry_lines(out, service)?,
+        Answer::Service(service) => registry::lines(out, registry::entry_rows(service))?,
+        Answer::Marks(marks) => registry::lines(out, registry::mark_rows(marks, printer.hex))?,
         Answer::Services(services) => registry::service_lines(out, services, printer.hex)?,
         Answer::Verdict(report) => super::verdict::lines(out, printer, report)?,
         Answer::Standby(status) => standby::status_lines(out, status)?,

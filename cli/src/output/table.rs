@@ -33,6 +33,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),
         Answer::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoint_rows(endpoints),
+        Answer::Marks(marks) => registry::mark_rows(marks, printer.hex),
         Answer::Service(service) => registry::entry_rows(service),
         Answer::Services(services) => registry::service_rows(services, printer.hex),
         _ => return Ok(Written::Unsupported),

@@ -156,7 +156,7 @@ async fn a_service_is_resolved_without_those_below_it() {
         ] {
             assert_eq!(run(server, arguments).await, line(0, expected, ""));
         }
-        let counted = json!([{"name": "other", "healthy": 1, "failing": 0}]);
+        let counted = json!([{"name": "other", "healthy": 1, "failing": 0, "maintenance": 0}]);
         assert_eq!(json_of(server, "services o").await, counted);
         let (code, output, errors) = run(server, "resolve svc/api/ -w json").await;
         assert!(

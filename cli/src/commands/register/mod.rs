@@ -53,6 +53,9 @@ pub struct RegisterCommand {
     /// JSON to store with the address. Clients choose by its fields `weight` and `zone`
     #[arg(long, value_name = "JSON", value_parser = metadata)]
     metadata: Option<Value>,
+    /// A tag by which callers can choose this address, such as primary. It may be repeated
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
     /// How long the address stays after this command was killed or its host died
     #[arg(long, value_name = "DURATION", value_parser = ttl, default_value = "10s")]
     ttl: Duration,
@@ -76,6 +79,8 @@ impl RegisterCommand {
             address: self.address,
             metadata: self.metadata.unwrap_or_default(),
         };
+        let endpoint = endpoint.with_tags(self.tags);
+        let endpoint = endpoint.map_err(|error| CommandError::arguments(error.message))?;
         let register = Register {
             ttl: self.ttl,
             ..Register::new(self.service, endpoint)

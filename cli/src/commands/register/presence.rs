@@ -157,9 +157,10 @@ fn describe(
     let service = String::from_utf8_lossy(&register.service);
     Some(match state {
         RegistrationState::Registered { .. } => format!("registered {address} in {service}"),
-        RegistrationState::Failing => {
-            format!("{address} is failing: {}", registration.failure()?.reason)
-        }
+        RegistrationState::Failing => match registration.failure()? {
+            failure if failure.maintenance => format!("{address} is {}", failure.reason),
+            failure => format!("{address} is failing: {}", failure.reason),
+        },
         RegistrationState::Lost(loss) => {
             format!("the lease of {address} is lost, registering again: {loss}")
         }
