@@ -82,7 +82,7 @@ impl Endpoint {
             }
             let is_new = !self.has_tag(&tag);
             match &mut self.metadata["tags"] {
-                Value::Array(tags) => tags.extend(is_new.then(|| Value::String(tag))),
+                Value::Array(tags) => tags.extend(is_new.then_some(Value::String(tag))),
                 none @ Value::Null => *none = vec![tag].into(),
                 _ => return Err(Error::invalid("`tags` in the metadata must be an array")),
             }
