@@ -29,6 +29,15 @@ pub enum InvalidProbe {
     /// There are TLS options, but the URL's scheme does not use TLS.
     #[error("a check with TLS options needs a URL that begins with https:// or grpcs://")]
     UnusedTls,
+    /// There is a header, but the URL's scheme sends nothing.
+    #[error("a tcp:// check sends no headers")]
+    UnusedHeader,
+    /// The name of a header is not valid.
+    #[error("the name of a check's header is empty, or has a character that HTTP does not allow")]
+    HeaderName,
+    /// The value of the header with this name is not valid, or there are two headers `Host`.
+    #[error("the check's header {0} has a value that HTTP does not allow")]
+    HeaderValue(String),
     /// A file with certificates or a key cannot be used.
     #[error("the TLS files of a check cannot be used: {0}")]
     TlsFiles(#[source] io::Error),

@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes};
 use h2::client::SendRequest;
-use http::header::{CONTENT_TYPE, TE, USER_AGENT};
+use http::header::{CONTENT_TYPE, TE};
 use http::{HeaderMap, Request, StatusCode};
 use keystead_proto::health::health_check_response::ServingStatus;
 use keystead_proto::health::{HealthCheckRequest, HealthCheckResponse};
@@ -11,8 +11,8 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::Code;
 
+use crate::headers::{HOST, Headers};
 use crate::reason;
-use crate::target::Target;
 
 /// A flag for compression and the length precede each message.
 const PREFIX_BYTES: usize = 5;
@@ -23,14 +23,19 @@ const NOT_GRPC: &str = "the answer is not valid gRPC; the port may need another 
 
 pub(crate) async fn ask(
     socket: impl AsyncRead + AsyncWrite + Unpin,
-    target: &Target,
+    is_encrypted: bool,
+    headers: &Headers,
     service: &str,
 ) -> Result<(), String> {
     let mut builder = h2::client::Builder::new();
     builder.enable_push(false);
     let (sender, connection) = builder.handshake(socket).await.map_err(explain)?;
     // The connection ends with the call, and passes its errors to it.
-    let answer = tokio::join!(call(sender, target, service), connection).0?;
+    let answer = tokio::join!(
+        call(sender, head(is_encrypted, headers), service),
+        connection
+    )
+    .0?;
     let message = answer.get(PREFIX_BYTES..).ok_or(NOT_GRPC)?;
     let message = HealthCheckResponse::decode(message).map_err(|_| NOT_GRPC)?;
     match message.status() {
@@ -42,10 +47,10 @@ pub(crate) async fn ask(
 /// Returns the body of a call that has succeeded.
 async fn call(
     mut sender: SendRequest<Bytes>,
-    target: &Target,
+    request: Request<()>,
     service: &str,
 ) -> Result<Vec<u8>, String> {
-    let (response, mut stream) = sender.send_request(head(target), false).map_err(explain)?;
+    let (response, mut stream) = sender.send_request(request, false).map_err(explain)?;
     stream.send_data(message(service), true).map_err(explain)?;
     let (head, mut body) = response.await.map_err(explain)?.into_parts();
     if head.status != StatusCode::OK {
@@ -64,16 +69,19 @@ async fn call(
     Ok(answer)
 }
 
-fn head(target: &Target) -> Request<()> {
-    let scheme = if target.is_encrypted { "https" } else { "http" };
-    let authority = &target.authority;
+fn head(is_encrypted: bool, headers: &Headers) -> Request<()> {
+    let scheme = if is_encrypted { "https" } else { "http" };
+    let authority = headers.get(HOST).unwrap_or_default();
     let uri = format!("{scheme}://{authority}/grpc.health.v1.Health/Check");
-    Request::post(uri)
+    let mut request = Request::post(uri);
+    for (name, value) in headers.without(HOST).iter() {
+        request = request.header(name, value);
+    }
+    request
         .header(CONTENT_TYPE, "application/grpc")
         .header(TE, "trailers")
-        .header(USER_AGENT, crate::USER_AGENT)
         .body(())
-        .expect("the authority comes from a valid URL")
+        .expect("the URL and the headers were checked")
 }
 
 fn message(service: &str) -> Bytes {

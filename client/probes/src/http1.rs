@@ -1,62 +1,176 @@
-//! The HTTP probe: one GET over HTTP/1.1. The status decides, and the body only explains a failure.
+//! One GET over HTTP/1.1. It reads answers as leniently as curl, because health pages are often small scripts: they
+//! answer before they have read the request, and their headers have mistakes.
 
-use std::error::Error as _;
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::time::Duration;
 
-use http::header::{ACCEPT, AUTHORIZATION, CONNECTION, HOST, USER_AGENT};
-use http::uri::PathAndQuery;
-use http::{Request, Response};
-use hyper::body::{Body, Incoming};
-use hyper::client::conn::http1::Builder;
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use http::StatusCode;
+use httparse::{EMPTY_HEADER, ParserConfig, Response, Status, parse_chunk_size};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
+use crate::headers::Headers;
 use crate::reason;
 
 /// The probe reads a body even after a good status, because servers log an error if their client leaves early. It gives
 /// up after this many bytes.
 const BODY_LIMIT_BYTES: usize = 64 << 10;
-/// A body that takes longer must not hide the status behind the check's timeout.
+/// A body of unknown length may be a stream without an end. It must not hide the status behind the check's timeout.
 const BODY_TIME_LIMIT: Duration = Duration::from_millis(250);
+/// Far more than any server sends.
+const MAX_HEADERS: usize = 1000;
 
-pub(crate) async fn ask(
-    socket: impl AsyncRead + AsyncWrite + Unpin,
-    authority: &str,
-    path: &PathAndQuery,
-    authorization: Option<&str>,
-) -> Result<(), String> {
-    let mut request = Request::get(path.clone())
-        .header(HOST, authority)
-        .header(USER_AGENT, crate::USER_AGENT)
-        .header(ACCEPT, "*/*")
-        .header(CONNECTION, "close");
-    if let Some(authorization) = authorization {
-        request = request.header(AUTHORIZATION, authorization);
-    }
-    let request = request.body(String::new());
-    let request = request.expect("the parts come from a valid URL");
-    let mut builder = Builder::new();
-    builder.title_case_headers(true);
-    let handshake = builder.handshake(TokioIo::new(socket));
-    let (mut sender, connection) = handshake.await.map_err(|error| explain(&error))?;
-    let exchange = async move {
-        let response = sender.send_request(request).await;
-        judge(response.map_err(|error| explain(&error))?).await
-    };
-    // The connection ends with the exchange, and passes its errors to it.
-    tokio::join!(exchange, connection).0
+const NOT_HTTP: &str = "the answer is not valid HTTP/1; the port may need another scheme";
+const CUT_OFF: &str = "the server closed the connection in the middle of its answer";
+
+/// An answer that is no failure.
+pub(crate) enum Answer {
+    Healthy,
+    /// The value of the header `Location`.
+    Redirect(Vec<u8>),
 }
 
-async fn judge(response: Response<Incoming>) -> Result<(), String> {
-    let status = response.status();
-    let mut body = Vec::new();
-    let _ = timeout(BODY_TIME_LIMIT, read(response.into_body(), &mut body)).await;
-    if status.is_success() || status.is_redirection() {
-        return Ok(());
+struct Head {
+    status: StatusCode,
+    location: Option<Vec<u8>>,
+    framing: Framing,
+}
+
+/// Where a body ends.
+#[derive(Clone, Copy)]
+enum Framing {
+    Length(usize),
+    Chunked,
+    UntilClosed,
+}
+
+/// The reason of a failure quotes the body only if `may_quote`.
+pub(crate) async fn ask(
+    mut socket: impl AsyncRead + AsyncWrite + Unpin,
+    path: &str,
+    headers: &Headers,
+    may_quote: bool,
+) -> Result<Answer, String> {
+    let lines = headers
+        .iter()
+        .map(|(name, value)| format!("{name}: {value}\r\n"));
+    let request = format!("GET {path} HTTP/1.1\r\n{}\r\n", String::from_iter(lines));
+    // A server that has answered and left already makes these fail. The read tells what has happened.
+    let _ = socket.write_all(request.as_bytes()).await;
+    let _ = socket.flush().await;
+    let mut bytes = Vec::new();
+    let head = read_head(&mut socket, &mut bytes).await?;
+    let is_good = head.status.is_success() || head.status.is_redirection();
+    let reading = read_body(&mut socket, head.framing, &mut bytes);
+    let read = match head.framing {
+        Framing::Length(_) if head.status.is_success() => reading.await,
+        _ => timeout(BODY_TIME_LIMIT, reading).await.unwrap_or(Ok(())),
+    };
+    match head.location {
+        Some(location) if head.status.is_redirection() => Ok(Answer::Redirect(location)),
+        _ if is_good => read.map(|()| Answer::Healthy),
+        _ if may_quote => Err(explain(head.status, &head.framing.content(&bytes).0)),
+        _ => Err(explain(head.status, &[])),
     }
+}
+
+/// Skips interim answers, and leaves the beginning of the body in `bytes`.
+async fn read_head(
+    socket: &mut (impl AsyncRead + Unpin),
+    bytes: &mut Vec<u8>,
+) -> Result<Head, String> {
+    loop {
+        let Some((head, length)) = parse_head(bytes)? else {
+            match socket.read_buf(bytes).await {
+                Ok(0) => return Err(reason::CLOSED.to_owned()),
+                Ok(_) => continue,
+                Err(error) => return Err(reason::of(&error)),
+            }
+        };
+        bytes.drain(..length);
+        if !head.status.is_informational() {
+            return Ok(head);
+        }
+    }
+}
+
+/// The head and its length; `None` while it is incomplete.
+fn parse_head(bytes: &[u8]) -> Result<Option<(Head, usize)>, &'static str> {
+    let mut headers = [EMPTY_HEADER; MAX_HEADERS];
+    let mut response = Response::new(&mut headers);
+    let parsed = ParserConfig::default()
+        .allow_multiple_spaces_in_response_status_delimiters(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .parse_response(&mut response, bytes);
+    let Status::Complete(length) = parsed.map_err(|_| NOT_HTTP)? else {
+        return Ok(None);
+    };
+    let status = response.code.and_then(|it| StatusCode::from_u16(it).ok());
+    let status = status.ok_or(NOT_HTTP)?;
+    let header = |name: &str| {
+        let mut headers = response.headers.iter();
+        let found = headers.find(|it| it.name.eq_ignore_ascii_case(name));
+        found.map(|it| it.value.trim_ascii())
+    };
+    let is_chunked = |coding: &[u8]| coding.to_ascii_lowercase().ends_with(b"chunked");
+    let number = |text: &[u8]| str::from_utf8(text).ok()?.parse().ok();
+    let framing = if matches!(status.as_u16(), 204 | 304) {
+        Framing::Length(0)
+    } else if header("transfer-encoding").is_some_and(is_chunked) {
+        Framing::Chunked
+    } else {
+        let length = header("content-length").and_then(number);
+        length.map_or(Framing::UntilClosed, Framing::Length)
+    };
+    let head = Head {
+        status,
+        location: header("location").map(<[u8]>::to_vec),
+        framing,
+    };
+    Ok(Some((head, length)))
+}
+
+/// Reads until the body is whole or reaches the limit.
+async fn read_body(
+    socket: &mut (impl AsyncRead + Unpin),
+    framing: Framing,
+    bytes: &mut Vec<u8>,
+) -> Result<(), String> {
+    while bytes.len() < BODY_LIMIT_BYTES && !framing.content(bytes).1 {
+        match (socket.read_buf(bytes).await, framing) {
+            (Ok(1..), _) => {}
+            (_, Framing::UntilClosed) => break,
+            _ => return Err(CUT_OFF.to_owned()),
+        }
+    }
+    Ok(())
+}
+
+impl Framing {
+    /// The content in the beginning of a body, and whether it is all.
+    fn content(self, mut bytes: &[u8]) -> (Vec<u8>, bool) {
+        match self {
+            Framing::Length(length) => (bytes.to_vec(), bytes.len() >= length),
+            Framing::UntilClosed => (bytes.to_vec(), false),
+            Framing::Chunked => {
+                let mut content = Vec::new();
+                while let Ok(Status::Complete((start, size))) = parse_chunk_size(bytes) {
+                    if size == 0 {
+                        return (content, true);
+                    }
+                    let rest = &bytes[start..];
+                    let size = usize::try_from(size).map_or(rest.len(), |it| it.min(rest.len()));
+                    content.extend_from_slice(&rest[..size]);
+                    bytes = rest[size..].trim_ascii_start();
+                }
+                (content, false)
+            }
+        }
+    }
+}
+
+fn explain(status: StatusCode, body: &[u8]) -> String {
     let status = match status.canonical_reason() {
         Some(name) => format!("status {} {name}", status.as_u16()),
         None => format!("status {}", status.as_u16()),
@@ -64,26 +178,5 @@ async fn judge(response: Response<Incoming>) -> Result<(), String> {
     // The beginning of an HTML page says nothing.
     let text = body.utf8_chunks().next().map(|chunk| chunk.valid());
     let text = text.filter(|text| !text.trim_start().starts_with('<'));
-    Err(reason::quoting(status, text.unwrap_or_default()))
-}
-
-/// Reads until the body ends, fails or reaches the limit.
-async fn read(mut body: Incoming, bytes: &mut Vec<u8>) {
-    while bytes.len() < BODY_LIMIT_BYTES
-        && let Some(Ok(frame)) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
-    {
-        bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-    }
-}
-
-fn explain(error: &hyper::Error) -> String {
-    // If the connection fails before the request is sent, the cause is the error's source.
-    if let Some(cause) = error.source().and_then(|cause| cause.downcast_ref()) {
-        return explain(cause);
-    }
-    match error.source().and_then(|cause| cause.downcast_ref()) {
-        Some(cause) => reason::of(cause),
-        None if error.is_incomplete_message() || error.is_canceled() => reason::CLOSED.to_owned(),
-        None => "the answer is not valid HTTP/1; the port may need another scheme".to_owned(),
-    }
+    reason::quoting(status, text.unwrap_or_default())
 }

@@ -17,9 +17,11 @@
 
 mod error;
 mod grpc;
+mod headers;
 mod http1;
 mod probe;
 mod reason;
+mod redirect;
 mod socket;
 mod target;
 

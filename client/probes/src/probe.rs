@@ -1,34 +1,51 @@
-//! A probe: connects to its target, asks once, and says why the target is not healthy.
+//! A probe: connects to its target, asks, follows redirects, and says why the target is not healthy.
 
 use std::fmt;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use keystead_client::{Check, Tls};
 use keystead_tls::{Allowed, Connector, ConnectorSettings, KeyPair, Protocols, Trust};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::error::InvalidProbe;
+use crate::headers::{HOST, Headers};
+use crate::http1::Answer;
 use crate::socket::Socket;
 use crate::target::{Protocol, Target};
-use crate::{grpc, http1, reason};
+use crate::{grpc, http1, reason, redirect};
+
+/// As in Go's HTTP client, and so in the checks of Consul and Kubernetes.
+const MAX_REDIRECTS: usize = 10;
 
 /// Asks a server whether it is healthy, over a new connection each time. Clones are cheap.
 ///
 /// | URL | passes if |
 /// |---|---|
-/// | `http://HOST[:PORT]/PATH`, `https://…` | a GET returns a status from 200 to 399; redirects are not followed |
+/// | `http://HOST[:PORT]/PATH`, `https://…` | a GET ends with a status from 200 to 399, after up to 10 redirects |
 /// | `tcp://HOST:PORT` | the port accepts a connection |
 /// | `grpc://HOST:PORT[/SERVICE]`, `grpcs://…` | `grpc.health.v1.Health/Check` returns `SERVING` |
 ///
-/// `NAME:PASSWORD@` before an HTTP host is sent as basic authentication. Proxy variables are not read.
+/// `NAME:PASSWORD@` before an HTTP host is sent as basic authentication. Proxy variables are not read. After a redirect
+/// to another server, the probe sends neither that password nor its headers, and its reason does not quote the answer.
 #[derive(Clone)]
-pub struct Probe(Arc<Shared>);
+pub struct Probe {
+    first: Arc<Request>,
+    /// For redirects to servers that the probe's own TLS options are not for.
+    system_tls: Arc<OnceLock<Result<Arc<Connector>, String>>>,
+}
 
-struct Shared {
+/// The first request of a probe, or one after a redirect.
+#[derive(Clone)]
+struct Request {
     target: Target,
+    /// The name in the server's certificate, unless the connector has one.
+    tls_name: String,
     /// `None` for plain text.
-    connector: Option<Connector>,
+    connector: Option<Arc<Connector>>,
+    headers: Headers,
+    /// No redirect has led away from the checked server.
+    is_own: bool,
 }
 
 impl Probe {
@@ -52,7 +69,30 @@ impl Probe {
             false if *tls == Tls::default() => None,
             false => return Err(InvalidProbe::UnusedTls),
         };
-        Ok(Probe(Arc::new(Shared { target, connector })))
+        let first = Request {
+            tls_name: target.host.clone(),
+            target,
+            connector: connector.map(Arc::new),
+            headers: Headers::default(),
+            is_own: true,
+        };
+        Ok(Probe {
+            first: Arc::new(first),
+            system_tls: Arc::default(),
+        })
+    }
+
+    /// Adds a header to the request, which replaces the probe's own of that name. `Host` does not change where the probe
+    /// connects, not even after a redirect to that name. In gRPC it is the authority, and other headers are metadata.
+    ///
+    /// # Errors
+    /// The header is not valid, or the probe only connects.
+    pub fn with_header(mut self, name: &str, value: &str) -> Result<Probe, InvalidProbe> {
+        if matches!(self.first.target.protocol, Protocol::Tcp) {
+            return Err(InvalidProbe::UnusedHeader);
+        }
+        Arc::make_mut(&mut self.first).headers.add(name, value)?;
+        Ok(self)
     }
 
     /// Returns a check that runs this probe, with the default interval, timeout and thresholds.
@@ -63,45 +103,129 @@ impl Probe {
         })
     }
 
+    /// The URL without its password and query.
+    pub fn name(&self) -> &str {
+        &self.first.target.name
+    }
+
     /// Asks the server once. It has no time limit of its own, and is safe to cancel.
     ///
     /// # Errors
     /// Why the server is not healthy, in one line, such as `tcp://127.0.0.1:5432: connection refused`.
     pub async fn run(&self) -> Result<(), String> {
-        let asked = self.connect_and_ask().await;
-        asked.map_err(|reason| format!("{}: {reason}", self.0.target.name))
+        let followed = self.follow_redirects().await;
+        followed.map_err(|reason| format!("{}: {reason}", self.name()))
     }
 
-    async fn connect_and_ask(&self) -> Result<(), String> {
-        let Shared { target, connector } = &*self.0;
-        let socket = Socket::connect(&target.host, target.port).await?;
-        let Some(connector) = connector else {
-            return ask(target, socket).await;
+    async fn follow_redirects(&self) -> Result<(), String> {
+        let mut request = self.first.clone();
+        let mut answer = request.send().await?;
+        for _ in 0..MAX_REDIRECTS {
+            let Answer::Redirect(location) = answer else {
+                break;
+            };
+            request = Arc::new(self.redirected(&request, &location)?);
+            let explain = |reason| format!("redirected to {}: {reason}", request.target.name);
+            answer = request.send().await.map_err(explain)?;
+        }
+        match answer {
+            Answer::Healthy => Ok(()),
+            Answer::Redirect(_) => Err(format!("more than {MAX_REDIRECTS} redirects")),
+        }
+    }
+
+    /// The request that follows the answer to `last`.
+    fn redirected(&self, last: &Request, location: &[u8]) -> Result<Request, String> {
+        let named = last.url_as_the_server_sees_it();
+        let url = redirect::resolve(named.scheme(), &named.authority, named.path(), location);
+        let target = Target::parse(&url).ok();
+        let target = target.filter(|it| matches!(it.protocol, Protocol::Http { .. }));
+        let mut target = target.ok_or("redirected to something that is no HTTP URL")?;
+        if target.has_origin_of(&named) || target.has_origin_of(&last.target) {
+            let mut same = last.clone();
+            same.target.move_to(target);
+            return Ok(same);
+        }
+        // A server that insists on TLS names itself, and DNS may lead from that name to any instance.
+        let tls_name = target.host.clone();
+        let is_same_host = target.has_host_of(&named) || target.has_host_of(&last.target);
+        if is_same_host {
+            target.host.clone_from(&last.target.host);
+        }
+        let connector = match &last.connector {
+            _ if !target.is_encrypted => None,
+            Some(own) if is_same_host => Some(own.clone()),
+            _ => {
+                let create = || connector(&Tls::default(), &target.protocol).map(Arc::new);
+                let system = self
+                    .system_tls
+                    .get_or_init(|| create().map_err(|it| it.to_string()));
+                Some(system.clone()?)
+            }
         };
-        match connector.connect(&target.host, socket).await {
-            Ok(encrypted) => ask(target, encrypted).await,
+        Ok(Request {
+            target,
+            tls_name,
+            connector,
+            headers: Headers::default(),
+            is_own: false,
+        })
+    }
+}
+
+impl fmt::Debug for Probe {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "Probe({})", self.name())
+    }
+}
+
+impl Request {
+    async fn send(&self) -> Result<Answer, String> {
+        let socket = Socket::connect(&self.target.host, self.target.port).await?;
+        let Some(connector) = &self.connector else {
+            return self.ask(socket).await;
+        };
+        match connector.connect(&self.tls_name, socket).await {
+            Ok(encrypted) => self.ask(encrypted).await,
             Err(error) if keystead_tls::is_plain_text(&error) => {
                 Err("the port speaks plain text, not TLS".to_owned())
             }
             Err(error) => Err(format!("the TLS handshake failed: {}", reason::of(&error))),
         }
     }
-}
 
-impl fmt::Debug for Probe {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "Probe({})", self.0.target.name)
+    async fn ask(&self, socket: impl AsyncRead + AsyncWrite + Unpin) -> Result<Answer, String> {
+        let common = [
+            (HOST, self.target.authority.as_str()),
+            ("User-Agent", crate::USER_AGENT),
+        ];
+        match &self.target.protocol {
+            Protocol::Tcp => Ok(Answer::Healthy),
+            Protocol::Http {
+                path,
+                authorization,
+            } => {
+                let http = [("Accept", "*/*"), ("Connection", "close")];
+                let user = authorization.as_deref().map(|it| ("Authorization", it));
+                let headers = self
+                    .headers
+                    .after(common.into_iter().chain(http).chain(user));
+                http1::ask(socket, path.as_str(), &headers, self.is_own).await
+            }
+            Protocol::Grpc { service } => {
+                let headers = self.headers.after(common);
+                let asked = grpc::ask(socket, self.target.is_encrypted, &headers, service).await;
+                asked.map(|()| Answer::Healthy)
+            }
+        }
     }
-}
 
-async fn ask(target: &Target, socket: impl AsyncRead + AsyncWrite + Unpin) -> Result<(), String> {
-    match &target.protocol {
-        Protocol::Tcp => Ok(()),
-        Protocol::Http {
-            path,
-            authorization,
-        } => http1::ask(socket, &target.authority, path, authorization.as_deref()).await,
-        Protocol::Grpc { service } => grpc::ask(socket, target, service).await,
+    /// The target with the authority of the header `Host`, from which a server builds its redirects.
+    fn url_as_the_server_sees_it(&self) -> Target {
+        let (scheme, path) = (self.target.scheme(), self.target.path());
+        let authority = self.headers.get(HOST).unwrap_or(&self.target.authority);
+        let named = Target::parse(&format!("{scheme}://{authority}{path}"));
+        named.unwrap_or_else(|_| self.target.clone())
     }
 }
 

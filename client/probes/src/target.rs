@@ -9,6 +9,7 @@ use percent_encoding::percent_decode_str;
 use crate::error::InvalidProbe;
 
 /// The server that a probe asks, and how.
+#[derive(Clone)]
 pub(crate) struct Target {
     /// The URL without its password and query, because every reader of the registry sees it in reasons.
     pub(crate) name: String,
@@ -22,6 +23,7 @@ pub(crate) struct Target {
 }
 
 /// What a probe sends.
+#[derive(Clone)]
 pub(crate) enum Protocol {
     Tcp,
     Http {
@@ -65,6 +67,38 @@ impl Target {
             is_encrypted,
             protocol: protocol(scheme, user, path)?,
         })
+    }
+
+    /// The scheme of an HTTP target.
+    pub(crate) fn scheme(&self) -> &'static str {
+        if self.is_encrypted { "https" } else { "http" }
+    }
+
+    /// The path of an HTTP target, without its query.
+    pub(crate) fn path(&self) -> &str {
+        match &self.protocol {
+            Protocol::Http { path, .. } => path.path(),
+            Protocol::Tcp | Protocol::Grpc { .. } => "/",
+        }
+    }
+
+    pub(crate) fn has_host_of(&self, other: &Target) -> bool {
+        self.host.eq_ignore_ascii_case(&other.host)
+    }
+
+    pub(crate) fn has_origin_of(&self, other: &Target) -> bool {
+        self.has_host_of(other)
+            && (self.is_encrypted, self.port) == (other.is_encrypted, other.port)
+    }
+
+    /// Takes the name and the path of another page of the same server.
+    pub(crate) fn move_to(&mut self, page: Target) {
+        self.name = page.name;
+        if let (Protocol::Http { path, .. }, Protocol::Http { path: new, .. }) =
+            (&mut self.protocol, page.protocol)
+        {
+            *path = new;
+        }
     }
 }
 

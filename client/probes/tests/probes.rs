@@ -192,6 +192,23 @@ async fn the_http_status_decides_and_the_body_explains() {
             "HTTP/1.0 500 X\r\n\r\n".to_owned(),
             "status 500 Internal Server Error",
         ),
+        (
+            "HTTP/1.1 200 OK\nContent-Length: 0\n\n".to_owned(),
+            "passed",
+        ),
+        (
+            answer("200 OK\r\nA : b\r\nno colon\r\nC: d\r\n e", ""),
+            "passed",
+        ),
+        (
+            answer(&format!(" 200{}", "\r\nA: b".repeat(300)), ""),
+            "passed",
+        ),
+        (
+            "HTTP/1.0 503 X\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nno \r\n2\r\ndb\r\n0\r\n\r\n"
+                .to_owned(),
+            "status 503 Service Unavailable: no db",
+        ),
         (answer("404 X", "\n<html>"), "status 404 Not Found"),
         (
             answer("503 X", "no\r\n\x1b database\n"),
@@ -223,6 +240,125 @@ async fn the_password_and_the_query_reach_the_server_but_not_the_reason() {
     let start = format!("GET /health?token=1 HTTP/1.1\r\nHost: {address}\r\n");
     assert!(request.starts_with(&start), "{request}");
     assert!(request.contains("Authorization: Basic bWU6cEBzcw==\r\n"));
+}
+
+#[tokio::test]
+async fn a_server_may_answer_before_the_request_but_must_finish_its_answer() {
+    let cut_off = "the server closed the connection in the middle of its answer";
+    for (answer, expected) in [
+        (OK, "passed"),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", cut_off),
+    ] {
+        let address = server(async move |mut socket| {
+            let _ = socket.write_all(answer.as_bytes()).await;
+            read_request(&mut socket).await
+        });
+        assert_eq!(plain(format!("http://{}", address.await)).await, expected);
+    }
+}
+
+/// A server whose pages redirect to the rest of their path after `/to/`. `/up` passes only with the test's headers.
+async fn redirecting_server() -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("it is bound");
+    tokio::spawn(async move {
+        while let Ok((mut socket, _)) = listener.accept().await {
+            let request = read_request(&mut socket).await;
+            let path = request.split(' ').nth(1).expect("a path");
+            let sent = ["Host: api.test\r\n", "X-Token: t\r\n", "Authorization: "];
+            let sent = sent.iter().filter(|it| request.contains(*it)).count();
+            let head = match path.strip_prefix("/to/") {
+                Some(location) => format!("301 X\r\nLocation: {location}"),
+                None if path == "/loop" => "307 X\r\nlocation: loop".to_owned(),
+                None if path == "/up" && sent == 3 => "200 X".to_owned(),
+                None if path == "/anonymous" && sent == 0 => "200 X".to_owned(),
+                None => "503 X".to_owned(),
+            };
+            let answer = format!("HTTP/1.1 {head}\r\nContent-Length: 4\r\n\r\nsick");
+            let _ = socket.write_all(answer.as_bytes()).await;
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn redirects_are_followed_and_only_the_checked_server_gets_the_headers() {
+    let (own, other) = (redirecting_server().await, redirecting_server().await);
+    let sick = "status 503 Service Unavailable";
+    for (path, expected) in [
+        ("/up".to_owned(), "passed".to_owned()),
+        ("/to//to/../up".to_owned(), "passed".to_owned()),
+        ("/to/http://API.test/up".to_owned(), "passed".to_owned()),
+        (format!("/to/http://{own}/up"), "passed".to_owned()),
+        (format!("/to/http://{other}/anonymous"), "passed".to_owned()),
+        (
+            format!("/to/http://api.test:{}/anonymous", other.port()),
+            "passed".to_owned(),
+        ),
+        (
+            "/to//down?secret".to_owned(),
+            format!("redirected to http://api.test/down: {sick}: sick"),
+        ),
+        (
+            format!("/to/http://{other}/up"),
+            format!("redirected to http://{other}/up: {sick}"),
+        ),
+        ("/loop".to_owned(), "more than 10 redirects".to_owned()),
+        (
+            format!("/to/tcp://{own}"),
+            "redirected to something that is no HTTP URL".to_owned(),
+        ),
+    ] {
+        let probe = Probe::new(&format!("http://me:secret@{own}{path}"))
+            .and_then(|probe| probe.with_header("Host", "api.test"))
+            .and_then(|probe| probe.with_header("X-Token", " t"))
+            .expect("it is valid");
+        let reason = timeout(LIMIT, probe.run())
+            .await
+            .expect("the probe ends")
+            .err();
+        let reason = reason.as_deref().and_then(|it| it.split_once(": "));
+        assert_eq!(reason.map_or("passed", |it| it.1), expected, "{path}");
+    }
+}
+
+#[test]
+fn a_header_that_cannot_be_sent_is_refused_without_its_value() {
+    for (url, name, value, cause) in [
+        ("tcp://a:1", "A", "secret", "sends no headers"),
+        ("http://a", "Bearer secret", "", "the name"),
+        ("http://a", "A", "secret\r\nB: c", "header A has a value"),
+        (
+            "grpc://a:1",
+            "host",
+            "http://secret/",
+            "header host has a value",
+        ),
+    ] {
+        let probe = Probe::new(url).expect(url).with_header(name, value);
+        let error = probe.expect_err(name).to_string();
+        assert!(
+            error.contains(cause) && !error.contains("secret"),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn headers_of_a_grpc_probe_are_its_authority_and_metadata() {
+    let (sender, seen) = oneshot::channel();
+    let address = server(async |socket| {
+        let mut connection = h2::server::handshake(socket).await.expect("HTTP/2");
+        let call = connection.accept().await.expect("a call").expect("valid");
+        sender.send(call.0.into_parts().0).is_ok()
+    });
+    let probe = Probe::new(&format!("grpc://{}", address.await))
+        .and_then(|probe| probe.with_header("Host", "api.test"))
+        .and_then(|probe| probe.with_header("X-Token", "t"));
+    let _ = timeout(LIMIT, probe.expect("it is valid").run()).await;
+    let head = seen.await.expect("the server has read it");
+    assert_eq!(head.uri.host(), Some("api.test"));
+    assert_eq!(head.headers["x-token"], "t");
 }
 
 #[tokio::test]

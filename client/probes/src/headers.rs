@@ -1,0 +1,54 @@
+//! The headers of a probe's request, in the user's order and spelling. This file does no I/O.
+
+use http::{HeaderName, HeaderValue};
+
+use crate::error::InvalidProbe;
+
+pub(crate) const HOST: &str = "Host";
+
+/// Names and values that are valid in HTTP.
+#[derive(Clone, Default)]
+pub(crate) struct Headers(Vec<(String, String)>);
+
+impl Headers {
+    /// Adds a header of the user.
+    pub(crate) fn add(&mut self, name: &str, value: &str) -> Result<(), InvalidProbe> {
+        let (name, value) = (name.trim(), value.trim());
+        HeaderName::try_from(name).map_err(|_| InvalidProbe::HeaderName)?;
+        let is_valid = match name.eq_ignore_ascii_case(HOST) {
+            true => value.parse::<http::uri::Authority>().is_ok() && self.get(HOST).is_none(),
+            false => HeaderValue::try_from(value).is_ok(),
+        };
+        if !is_valid {
+            return Err(InvalidProbe::HeaderValue(name.to_owned()));
+        }
+        self.0.push((name.to_owned(), value.to_owned()));
+        Ok(())
+    }
+
+    /// These headers, after those of `defaults` that they do not replace.
+    pub(crate) fn after<'a>(
+        &self,
+        defaults: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Headers {
+        let kept = defaults
+            .into_iter()
+            .filter(|(name, _)| self.get(name).is_none());
+        let kept = kept.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Headers(kept.chain(self.0.iter().cloned()).collect())
+    }
+
+    pub(crate) fn without(&self, name: &str) -> Headers {
+        let others = self.0.iter().filter(|it| !it.0.eq_ignore_ascii_case(name));
+        Headers(others.cloned().collect())
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        let found = self.iter().find(|it| it.0.eq_ignore_ascii_case(name));
+        found.map(|(_, value)| value)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (&name[..], &value[..]))
+    }
+}
