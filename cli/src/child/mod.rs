@@ -1,7 +1,8 @@
 //! The programs that `lock`, `once` and `register` run. `supervisor` owns a program's process group, `job_control`
 //! shares the terminal with it, and `watchdog` stops it if this process is killed. `holder` stops it before another
-//! client gets its lock. `signals` are those that this process receives.
+//! client gets its lock. `signals` are those that this process receives. `brief` runs the commands of health checks.
 
+mod brief;
 mod executable;
 mod holder;
 mod job_control;
@@ -9,6 +10,7 @@ mod signals;
 mod supervisor;
 pub mod watchdog;
 
+pub use brief::run_briefly;
 pub use executable::{CANNOT_START, check_installed, shell_code};
 pub use holder::{StopTiming, run_while_held};
 pub use signals::{StopSignals, is_ignored};

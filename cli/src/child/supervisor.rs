@@ -13,6 +13,7 @@ use rustix::process::{
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
+use super::brief;
 use super::job_control::{self, Terminal};
 use super::signals::{ProgramSignals, StopSignals};
 use super::watchdog::{GROUP_POLL_INTERVAL, Watchdog};
@@ -245,7 +246,10 @@ impl Supervisor {
                 (true, true) => self.follow_suspension(status),
                 (true, false) => self.status = Some(ExitStatus::from_raw(status.as_raw())),
                 // Once a process has been reaped, its id may belong to another one.
-                (false, false) => drop(self.watchdog.take_if(|it| it.pid() == pid)),
+                (false, false) => {
+                    drop(self.watchdog.take_if(|it| it.pid() == pid));
+                    brief::record(pid, status);
+                }
                 (false, true) => {}
             }
         }

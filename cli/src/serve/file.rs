@@ -134,7 +134,7 @@ pub fn read(path: &str) -> Result<Given, Refusal> {
 
 /// Decodes a file by its byte order mark, in all encodings that YAML allows. Editors on Windows
 /// write all of them.
-fn decode(bytes: &[u8]) -> Option<String> {
+pub fn decode(bytes: &[u8]) -> Option<String> {
     let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (units, rest) = bytes.as_chunks();
         let units: Vec<u16> = units.iter().copied().map(unit).collect();

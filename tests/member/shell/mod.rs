@@ -5,8 +5,10 @@ mod downgrade;
 mod mistakes;
 mod names;
 mod registry;
+mod rotation;
 mod running;
 mod status;
+mod services_file;
 mod supervisor;
 mod terminal;
 

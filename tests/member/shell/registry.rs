@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::Duration;
 
 use keystead_client::serde_json::{self, Value, json};
-use keystead_tests::{Kind, Server, keystead};
+use keystead_tests::{Kind, Server, eventually, keystead};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process_group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -27,7 +27,7 @@ fn register(server: &Server, options: &str, script: &str) -> Command {
     register
 }
 
-async fn json_of(server: &Server, line: &str) -> Value {
+pub(super) async fn json_of(server: &Server, line: &str) -> Value {
     let (_, output, errors) = run(server, &format!("{line} -w json")).await;
     serde_json::from_str(&output).expect(&errors)
 }
@@ -128,6 +128,54 @@ async fn a_check_that_hangs_fails_at_its_timeout() {
     running
         .reports("a:1 is failing: the check did not finish within 70ms")
         .await;
+}
+
+#[tokio::test]
+async fn all_checks_must_pass_and_a_command_that_hangs_is_killed_with_its_children() {
+    let server = Server::start(Kind::Keystead, &[], &[])
+        .await
+        .expect("it is built");
+    let health = Arc::new(Health::default());
+    health.set(503);
+    let url = health_page(health.clone()).await;
+    let directory = server.directory();
+    let options = format!(
+        "{REGISTER} --check-interval 50ms --check-timeout 2m --check {url} --check-header A:b"
+    );
+    let mut register = command(&server, options.split(' '));
+    register.args([
+        "--check-command",
+        "test -e ready || { echo not; echo ready >&2; exit 3; }",
+    ]);
+    // The supervisor of the program reaps the commands too.
+    register.args(["--drain", "0", "--", "sleep", "600"]);
+    let mut running = Running::start(register.current_dir(directory));
+    let reasons = format!("{url}: status 503 Service Unavailable; test: exit code 3: not ready");
+    running.reports(&reasons).await;
+    health.set(200);
+    std::fs::write(directory.join("ready"), "").expect("written");
+    running.reports("registered").await;
+    std::fs::remove_file(directory.join("ready")).expect("removed");
+    running
+        .reports("a:1 is failing: test: exit code 3: not ready")
+        .await;
+    running.send(Signal::TERM);
+    running.code().await;
+
+    let options = format!("{REGISTER} --check-interval 1h --check-timeout 3s --check-command true");
+    let mut register = command(&server, options.split(' '));
+    register.args([
+        "--check-command",
+        "TOKEN=secret sleep 600 & echo $! >child; wait",
+    ]);
+    let mut running = Running::start(register.current_dir(directory));
+    running.reports("sh: did not finish within 3s").await;
+    let child = std::fs::read_to_string(directory.join("child")).expect("it has started");
+    eventually("the end of the child", async || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", child.trim()));
+        (!status.unwrap_or_default().contains("sleeping")).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -318,6 +366,28 @@ async fn a_refused_address_stops_the_program() {
 }
 
 #[tokio::test]
+async fn a_missing_permission_stops_a_program_whose_check_does_not_pass_yet() {
+    let server = Server::start(Kind::Keystead, &["--bcrypt-cost", "4"], &[])
+        .await
+        .expect("it is built");
+    for line in [
+        "user add root:r",
+        "user add app:p",
+        "role add root",
+        "user grant-role root root",
+        "auth enable",
+    ] {
+        assert_eq!(run(&server, line).await.0, 0, "{line}");
+    }
+    let options = "--user app:p --check-command false";
+    let (code, _, errors) = finish(&mut register(&server, options, "exec sleep 600")).await;
+    assert!(
+        code == 1 && errors.contains("permission denied"),
+        "{errors}"
+    );
+}
+
+#[tokio::test]
 async fn a_watch_of_all_endpoints_prints_one_json_line_for_each_change() {
     let server = Server::start(Kind::Keystead, &[], &[])
         .await
@@ -363,11 +433,23 @@ async fn a_mistaken_registration_is_explained_and_starts_nothing() {
         ("api a:1 --drain 5", 1, "missing unit"),
         ("api a:1 --check /health", 128, "must begin with http://"),
         ("api a:1 --check tcp://localhost", 128, "needs a port"),
+        ("api 10.0.0.1:", 1, "no port from 1 to 65535"),
+        ("api 10.0.0.1:99999", 1, "no port from 1 to 65535"),
+        ("api a:1 --tag=", 128, "must not be empty"),
+        ("api a:1 --check-command=", 1, "is empty"),
+        ("api a:1 --check http://a --check-header Host", 1, "a colon"),
         (
-            "api a:1 --check tcp://a:1 --check tcp://a:2",
+            "api a:1 --check tcp://a:1 --check-header A:b",
             128,
-            "only one --check",
+            "no headers",
         ),
+        (
+            "api a:1 --check-command true --check-cacert a",
+            128,
+            "https://",
+        ),
+        ("--file a --check-interval 1s", 1, "cannot be used with"),
+        ("api a:1 --validate", 1, "cannot be used with"),
         ("api a:1 --check-interval 1s", 1, "--check <URL>"),
         ("api a:1 --check tcp://a:1 --check-timeout 0", 1, "above 0"),
         (

@@ -3,43 +3,51 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use keystead_client::{Check, Identity, Tls};
-use keystead_probes::Probe;
+use keystead_probes::{InvalidProbe, Probe};
 
+use super::checks::{Test, Timing, combine};
+use super::values::{count, script, time};
 use crate::command_error::{CommandError, Result};
-use crate::duration;
 
 /// The health check. Options that are not given have the client's defaults.
 #[derive(Args)]
 #[command(next_help_heading = "Health check")]
+#[command(group(ArgGroup::new("checks").args(["check", "check_command"]).multiple(true)))]
 pub(super) struct CheckOptions {
-    /// Register the address only while this answers: http[s]://HOST:PORT/PATH, tcp://HOST:PORT or grpc[s]://HOST:PORT[/SERVICE]
+    /// Register the address only while this answers: http[s]://HOST:PORT/PATH, tcp://HOST:PORT or grpc[s]://HOST:PORT[/SERVICE]. Of several checks, all must pass
     #[arg(long, value_name = "URL")]
     check: Vec<String>,
+    /// Register the address only while this shell command ends with 0. It may be repeated
+    #[arg(long, value_name = "COMMAND", value_parser = script)]
+    check_command: Vec<String>,
+    /// A header for the checks over HTTP and gRPC, such as 'Host: api.example.com'. It may be repeated
+    #[arg(long, value_name = "NAME: VALUE", value_parser = header, requires = "check")]
+    check_header: Vec<(String, String)>,
     /// Time from one check to the next [default: 2s]
-    #[arg(long, value_name = "DURATION", value_parser = time, requires = "check")]
+    #[arg(long, value_name = "DURATION", value_parser = time, requires = "checks")]
     check_interval: Option<Duration>,
     /// A check that takes longer has failed [default: 2s]
-    #[arg(long, value_name = "DURATION", value_parser = time, requires = "check")]
+    #[arg(long, value_name = "DURATION", value_parser = time, requires = "checks")]
     check_timeout: Option<Duration>,
     /// The address leaves after this many failed checks in a row [default: 3]
-    #[arg(long, value_name = "N", value_parser = count, requires = "check")]
+    #[arg(long, value_name = "N", value_parser = count, requires = "checks")]
     failure_threshold: Option<u32>,
     /// The address returns after this many passed checks in a row [default: 1]
-    #[arg(long, value_name = "N", value_parser = count, requires = "check")]
+    #[arg(long, value_name = "N", value_parser = count, requires = "checks")]
     success_threshold: Option<u32>,
     /// File with the CA certificates that the check trusts instead of the system's
-    #[arg(long, value_name = "FILE", requires = "check")]
+    #[arg(long, value_name = "FILE", requires = "checks")]
     check_cacert: Option<PathBuf>,
     /// The name that the checked server's certificate must have, instead of the URL's host
-    #[arg(long, value_name = "NAME", requires = "check")]
+    #[arg(long, value_name = "NAME", requires = "checks")]
     check_server_name: Option<String>,
     /// Do not verify the checked server's certificate
-    #[arg(long, requires = "check")]
+    #[arg(long, requires = "checks")]
     check_skip_tls_verify: bool,
     /// File with the client certificate of the check
-    #[arg(long, value_name = "FILE", requires_all = ["check", "check_key"])]
+    #[arg(long, value_name = "FILE", requires_all = ["checks", "check_key"])]
     check_cert: Option<PathBuf>,
     /// File with the private key of that certificate
     #[arg(long, value_name = "FILE", requires = "check_cert")]
@@ -47,42 +55,60 @@ pub(super) struct CheckOptions {
 }
 
 impl CheckOptions {
-    /// Returns the check, if there is one.
+    /// Returns the check, if there is one. Headers and TLS options apply to all URLs that can use them.
     ///
     /// # Errors
-    /// The URL is not valid, or a TLS file cannot be used.
+    /// A URL or a header is not valid, a TLS file cannot be used, or no URL can use an option.
     pub(super) fn into_check(self) -> Result<Option<Check>> {
-        let url = match &self.check[..] {
-            [] => return Ok(None),
-            [url] => url,
-            _ => return Err(CommandError::arguments("register takes only one --check")),
+        let probes = self.probes();
+        let probes = probes.map_err(|error| CommandError::arguments(error.to_string()))?;
+        let urls = probes.into_iter().map(Test::Url);
+        let tests = urls.chain(self.check_command.into_iter().map(Test::Script));
+        let timing = Timing {
+            interval: self.check_interval,
+            timeout: self.check_timeout,
+            failure_threshold: self.failure_threshold,
+            success_threshold: self.success_threshold,
         };
-        let identity = self.check_cert.zip(self.check_key);
+        Ok(combine(tests.collect(), timing))
+    }
+
+    fn probes(&self) -> Result<Vec<Probe>, InvalidProbe> {
+        let identity = self.check_cert.clone().zip(self.check_key.clone());
         let tls = Tls {
-            ca: self.check_cacert,
+            ca: self.check_cacert.clone(),
             identity: identity.map(|(certificate, key)| Identity { certificate, key }),
-            server_name: self.check_server_name,
+            server_name: self.check_server_name.clone(),
             dangerously_skip_verify: self.check_skip_tls_verify,
         };
-        let probe = Probe::with_tls(url, &tls);
-        let probe = probe.map_err(|error| CommandError::arguments(error.to_string()))?;
-        let check = probe.into_check();
-        Ok(Some(Check {
-            interval: self.check_interval.unwrap_or(check.interval),
-            timeout: self.check_timeout.unwrap_or(check.timeout),
-            failure_threshold: self.failure_threshold.unwrap_or(check.failure_threshold),
-            success_threshold: self.success_threshold.unwrap_or(check.success_threshold),
-            ..check
-        }))
+        let (mut is_tls_used, mut are_headers_used) =
+            (tls == Tls::default(), self.check_header.is_empty());
+        let mut probes = Vec::new();
+        for url in &self.check {
+            let probe = match Probe::with_tls(url, &tls) {
+                Err(InvalidProbe::UnusedTls) => Probe::new(url)?,
+                probe => probe.inspect(|_| is_tls_used = true)?,
+            };
+            let add =
+                |probe: Probe, (name, value): &(String, String)| probe.with_header(name, value);
+            probes.push(
+                match self.check_header.iter().try_fold(probe.clone(), add) {
+                    Err(InvalidProbe::UnusedHeader) => probe,
+                    probe => probe.inspect(|_| are_headers_used = true)?,
+                },
+            );
+        }
+        match (is_tls_used, are_headers_used) {
+            (false, _) => Err(InvalidProbe::UnusedTls),
+            (_, false) => Err(InvalidProbe::UnusedHeader),
+            _ => Ok(probes),
+        }
     }
 }
 
-fn time(text: &str) -> Result<Duration, &'static str> {
-    let time = duration::parse(text).ok().filter(|time| !time.is_zero());
-    time.ok_or("expected a time above 0 with its unit, such as 500ms or 2s")
-}
-
-fn count(text: &str) -> Result<u32, &'static str> {
-    let count = text.parse().ok().filter(|&count| count > 0);
-    count.ok_or("expected a whole number of at least 1")
+fn header(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text
+        .split_once(':')
+        .ok_or("expected a name, a colon and a value")?;
+    Ok((name.to_owned(), value.to_owned()))
 }

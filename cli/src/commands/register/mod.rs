@@ -1,13 +1,17 @@
 //! `register`: keeps an address in the registry while a program runs and its check passes, or until the command is
 //! stopped. The program does not depend on the cluster: it starts and continues while no member answers.
+//! `file` does the same for many addresses, without a program.
 
 mod check_options;
+mod checks;
+mod file;
 mod presence;
+mod values;
 
 use std::ffi::{OsStr, OsString};
 use std::future::pending;
 use std::io::{self, IsTerminal};
-use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -34,16 +38,16 @@ const DEFAULT_DRAIN: Duration = Duration::from_secs(5);
 /// Keeps an address in the service registry while a program runs and is healthy
 #[derive(Args)]
 #[command(after_help = "\
-SIGTERM and Ctrl-C withdraw the address, wait for --drain, and then stop the program. The command ends with the program's exit code. Without a program, it runs until it is stopped.
+SIGTERM and Ctrl-C withdraw the address, wait for --drain, and then stop the program. The command ends with the program's exit code. Without a program, it runs until it is stopped. With --file, it follows the file's changes, and SIGHUP reloads it at once.
 
 Example: keystead register services/api 10.0.0.1:8080 --check http://127.0.0.1:8080/health -- ./api --port 8080")]
 pub struct RegisterCommand {
     /// The name of the service, such as services/api
-    #[arg(value_parser = service)]
-    service: String,
+    #[arg(value_parser = values::service, required_unless_present = "file")]
+    service: Option<String>,
     /// The address at which callers reach it, such as 10.0.0.1:8080
-    #[arg(value_parser = word)]
-    address: String,
+    #[arg(value_parser = address, required_unless_present = "file")]
+    address: Option<String>,
     /// Words that are no option, if `--` was forgotten
     #[arg(hide = true)]
     stray: Vec<OsString>,
@@ -57,11 +61,17 @@ pub struct RegisterCommand {
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
     /// How long the address stays after this command was killed or its host died
-    #[arg(long, value_name = "DURATION", value_parser = ttl, default_value = "10s")]
+    #[arg(long, value_name = "DURATION", value_parser = values::ttl, default_value = "10s")]
     ttl: Duration,
     /// How long to wait after withdrawing the address [default: 5s with a program, otherwise 0]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     drain: Option<Duration>,
+    /// Register all services that this YAML file lists, instead of one
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["service", "program", "metadata", "tags", "ttl", "CheckOptions"])]
+    file: Option<PathBuf>,
+    /// Only look for mistakes in the file
+    #[arg(long, requires = "file", conflicts_with = "service")]
+    validate: bool,
     #[command(flatten)]
     check: CheckOptions,
 }
@@ -73,19 +83,28 @@ impl RegisterCommand {
                 "register takes a service and one address; if {word:?} is a program, put `--` before it"
             )));
         }
+        show_client_errors();
+        let (service, address) = match (self.file, self.service.zip(self.address)) {
+            (Some(path), _) if self.validate => return file::validate(&context, path).await,
+            (Some(path), _) => {
+                return file::run(&context, path, self.drain.unwrap_or_default()).await;
+            }
+            (None, instance) => instance.expect("clap requires both without --file"),
+        };
         let check = self.check.into_check()?;
-        warn_if_unreachable(&self.address);
+        if let Err(bad) = values::judge_address(&address) {
+            notice(&format!("warning: {address} {}", bad.why));
+        }
         let endpoint = Endpoint {
-            address: self.address,
+            address,
             metadata: self.metadata.unwrap_or_default(),
         };
         let endpoint = endpoint.with_tags(self.tags);
         let endpoint = endpoint.map_err(|error| CommandError::arguments(error.message))?;
         let register = Register {
             ttl: self.ttl,
-            ..Register::new(self.service, endpoint)
+            ..Register::new(service, endpoint)
         };
-        show_client_errors();
         let presence = Presence::new(context.client_for(self.program.first())?, register, check);
         let mut signals = StopSignals::listen()?;
         if self.program.is_empty() && !is_ignored(Signal::HUP) {
@@ -168,53 +187,16 @@ async fn ended(program: &mut Option<Supervisor>) -> Result<ExitStatus> {
     }
 }
 
-/// People often give the address on which the program listens. It is no error, because only the callers interpret it.
-fn warn_if_unreachable(address: &str) {
-    let port = address.strip_prefix(':').unwrap_or(address);
-    let socket = address.parse::<SocketAddr>();
-    if port.parse::<u16>().is_ok() || socket.is_ok_and(|socket| socket.ip().is_unspecified()) {
-        notice(&format!(
-            "warning: {address} names no host, so callers on other hosts cannot reach it"
-        ));
+fn address(text: &str) -> Result<String, String> {
+    match values::judge_address(text) {
+        Err(bad) if bad.is_certain => Err(format!("it {}", bad.why)),
+        _ => Ok(values::word(text)?),
     }
 }
 
-fn service(text: &str) -> Result<String, &'static str> {
-    match text.ends_with('/') {
-        true => Err("the name of a service must not end with a slash"),
-        false => word(text),
-    }
-}
-
-/// An unset variable gives an empty word, and `$(hostname -I)` one with spaces.
-fn word(text: &str) -> Result<String, &'static str> {
-    if text.is_empty() {
-        Err("it is empty")
-    } else if text.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
-        Err("it contains a space or a control character")
-    } else {
-        Ok(text.to_owned())
-    }
-}
-
-/// Resolvers ignore a weight or zone of the wrong type, so the mistake must show here.
 fn metadata(text: &str) -> Result<Value, String> {
     let metadata: Value = serde_json::from_str(text).map_err(|error| {
         format!(r#"expected JSON, such as '{{"zone": "a"}}' with both kinds of quotes: {error}"#)
     })?;
-    let is_weight = |weight: &Value| weight.as_f64().is_some_and(|weight| weight >= 0.0);
-    if !metadata.get("weight").is_none_or(is_weight) {
-        return Err("`weight` must be a number of at least 0".to_owned());
-    }
-    if !metadata.get("zone").is_none_or(Value::is_string) {
-        return Err("`zone` must be a string".to_owned());
-    }
-    Ok(metadata)
-}
-
-/// A plain number means seconds, as in `lock --ttl`.
-fn ttl(text: &str) -> Result<Duration, &'static str> {
-    let ttl = duration::parse(text).or_else(|_| duration::parse(&format!("{text}s")));
-    let ttl = ttl.ok().filter(|ttl| ttl.as_secs() > 0);
-    ttl.ok_or("expected a second or more, such as 10s or 1m")
+    Ok(values::metadata(metadata)?)
 }

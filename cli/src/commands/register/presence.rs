@@ -1,10 +1,11 @@
 //! The address of `register` in the registry: registers it as soon as the cluster answers, reports each change of its
 //! state on the error output, and takes it out again.
 
+use std::future::pending;
 use std::time::Duration;
 
 use keystead_client::{Check, Client, Error, Kind, Register, Registration, RegistrationState};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::Level;
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::prelude::*;
@@ -16,9 +17,13 @@ use crate::terminal::notice;
 
 /// The pause between attempts at the first registration. The client itself makes the later ones.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How often to look for maintenance that begins or ends while the check fails. The state does not change then.
+const MAINTENANCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An address that should be in the registry. Every method is safe to cancel.
 pub(super) struct Presence {
+    /// What the notices call the address.
+    name: String,
     client: Client,
     register: Register,
     check: Option<Check>,
@@ -31,6 +36,7 @@ pub(super) struct Presence {
 impl Presence {
     pub(super) fn new(client: Client, register: Register, check: Option<Check>) -> Presence {
         Presence {
+            name: register.endpoint.address.clone(),
             client,
             register,
             check,
@@ -39,25 +45,75 @@ impl Presence {
         }
     }
 
+    /// Makes the notices name the service too, because the process has other addresses.
+    pub(super) fn among_others(mut self) -> Presence {
+        self.name = format!("{} of {}", self.name, self.service());
+        self
+    }
+
     /// Keeps the address registered. Returns only if the cluster refuses it.
     pub(super) async fn keep(&mut self) -> CommandError {
-        let registration = match self.register_patiently().await {
-            Ok(registration) => self.registration.insert(registration),
-            Err(refusal) => return refusal.into(),
-        };
-        let (mut state, mut reported) = (registration.state(), String::new());
-        loop {
-            if let Some(line) = describe(&self.register, registration, state)
-                && line != reported
-            {
-                notice(&line);
-                reported = line;
-            }
-            state = match registration.changed(state).await {
-                Ok(state) => state,
-                Err(closed) => return closed.into(),
-            };
+        match self.register().await {
+            Ok(()) => self.report().await,
+            Err(refusal) => refusal,
         }
+    }
+
+    /// Waits until the cluster has accepted the address.
+    ///
+    /// # Errors
+    /// The cluster refuses it.
+    pub(super) async fn register(&mut self) -> Result<(), CommandError> {
+        self.registration = Some(self.register_patiently().await?);
+        Ok(())
+    }
+
+    /// Reports every change of the state. Returns only if the client is closed.
+    pub(super) async fn report(&self) -> CommandError {
+        let Some(registration) = &self.registration else {
+            return pending().await;
+        };
+        let (mut seen, mut reported) = (None, String::new());
+        loop {
+            let state = registration.state();
+            let now = Some((state, registration.failure().filter(|it| it.maintenance)));
+            if now != seen
+                && let Some(line) = self.describe(registration, state)
+            {
+                if line != reported {
+                    notice(&line);
+                }
+                (seen, reported) = (now, line);
+            }
+            let changed = timeout(MAINTENANCE_POLL_INTERVAL, registration.changed(state));
+            if let Ok(Err(closed)) = changed.await {
+                return closed.into();
+            }
+        }
+    }
+
+    /// `None` for a state that is already over.
+    fn describe(&self, registration: &Registration, state: RegistrationState) -> Option<String> {
+        let (name, address, service) =
+            (&self.name, &self.register.endpoint.address, self.service());
+        Some(match state {
+            RegistrationState::Registered { .. } => format!("registered {address} in {service}"),
+            RegistrationState::Failing => match registration.failure()? {
+                failure if failure.maintenance => format!("{name} is {}", failure.reason),
+                failure => format!("{name} is failing: {}", failure.reason),
+            },
+            RegistrationState::Lost(loss) => {
+                format!("the lease of {name} is lost, registering again: {loss}")
+            }
+            RegistrationState::Removed => {
+                format!("another client has removed {address} from {service}")
+            }
+            _ => return None,
+        })
+    }
+
+    fn service(&self) -> String {
+        String::from_utf8_lossy(&self.register.service).into_owned()
     }
 
     async fn register_patiently(&self) -> Result<Registration, Error> {
@@ -85,10 +141,19 @@ impl Presence {
     /// Withdraws the address, and waits if callers may have it. A withdrawal that fails counts as waiting.
     pub(super) async fn drain(&mut self, wait: Duration) {
         let state = self.registration.as_ref().map(Registration::state);
+        let failure = self.registration.as_ref().and_then(Registration::failure);
+        let maintenance = failure.filter(|it| it.maintenance);
         let began = Instant::now();
         self.withdraw().await;
-        let left = match state {
-            None | Some(RegistrationState::Failing | RegistrationState::Removed) => Duration::ZERO,
+        let left = match (state, maintenance) {
+            // An operator may stop the program right after its maintenance has begun. That time is in whole seconds.
+            (Some(RegistrationState::Failing), Some(maintenance)) => {
+                let passed = maintenance.since.elapsed().unwrap_or_default();
+                wait.saturating_sub(passed.saturating_sub(Duration::from_secs(1)))
+            }
+            (None | Some(RegistrationState::Failing | RegistrationState::Removed), _) => {
+                Duration::ZERO
+            }
             _ if self.is_abandoned => wait.saturating_sub(began.elapsed()),
             _ => wait,
         };
@@ -107,7 +172,8 @@ impl Presence {
         }
     }
 
-    async fn withdraw(&mut self) {
+    /// Withdraws the address if that is still to do.
+    pub(super) async fn withdraw(&mut self) {
         let Some(registration) = &self.registration else {
             return;
         };
@@ -115,7 +181,7 @@ impl Presence {
         let withdrawn = registration.withdraw().await;
         self.registration = None;
         self.is_abandoned = withdrawn.is_err();
-        let address = &self.register.endpoint.address;
+        let address = &self.name;
         notice(&match withdrawn {
             Ok(()) if was_lost => {
                 format!("{address} may stay until the cluster ends its lost lease")
@@ -145,28 +211,4 @@ fn is_refusal(error: &Error) -> bool {
         Kind::Unauthenticated,
     ];
     refusals.contains(&error.kind) && !error.retryable
-}
-
-/// `None` for a state that is already over.
-fn describe(
-    register: &Register,
-    registration: &Registration,
-    state: RegistrationState,
-) -> Option<String> {
-    let address = &register.endpoint.address;
-    let service = String::from_utf8_lossy(&register.service);
-    Some(match state {
-        RegistrationState::Registered { .. } => format!("registered {address} in {service}"),
-        RegistrationState::Failing => match registration.failure()? {
-            failure if failure.maintenance => format!("{address} is {}", failure.reason),
-            failure => format!("{address} is failing: {}", failure.reason),
-        },
-        RegistrationState::Lost(loss) => {
-            format!("the lease of {address} is lost, registering again: {loss}")
-        }
-        RegistrationState::Removed => {
-            format!("another client has removed {address} from {service}")
-        }
-        _ => return None,
-    })
 }

@@ -1,0 +1,109 @@
+//! The checks of one endpoint: URLs and commands, which run side by side and must all pass.
+
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_client::Check;
+use keystead_probes::Probe;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::child::{run_briefly, shell_code};
+
+/// Each of several checks has the timeout by itself, so that the reason can name it. Their sum has this much more.
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(1);
+
+/// One check.
+#[derive(Clone)]
+pub(super) enum Test {
+    Url(Probe),
+    /// A script for `sh -c`.
+    Script(String),
+    /// A program and its arguments, without a shell.
+    Program(String, Vec<String>),
+}
+
+/// When the checks of an endpoint run, and how many results count. `None` stands for the client's default.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Timing {
+    pub(super) interval: Option<Duration>,
+    pub(super) timeout: Option<Duration>,
+    pub(super) failure_threshold: Option<u32>,
+    pub(super) success_threshold: Option<u32>,
+}
+
+/// The check that passes if all tests do; `None` if there is none.
+pub(super) fn combine(tests: Vec<Test>, timing: Timing) -> Option<Check> {
+    let tests: Arc<[Test]> = tests.into();
+    let first = tests.first()?.clone();
+    let alone = Check::new(move || first.clone().run());
+    let limit = timing.timeout.unwrap_or(alone.timeout);
+    let (check, timeout) = match tests.len() {
+        1 => (alone, limit),
+        _ => (
+            Check::new(move || run_all(tests.clone(), limit)),
+            limit + TIMEOUT_MARGIN,
+        ),
+    };
+    Some(Check {
+        interval: timing.interval.unwrap_or(check.interval),
+        timeout,
+        failure_threshold: timing.failure_threshold.unwrap_or(check.failure_threshold),
+        success_threshold: timing.success_threshold.unwrap_or(check.success_threshold),
+        ..check
+    })
+}
+
+/// The reason has those of all failed tests, in their order.
+async fn run_all(tests: Arc<[Test]>, limit: Duration) -> Result<(), String> {
+    let mut running = JoinSet::new();
+    for (index, test) in tests.iter().cloned().enumerate() {
+        let late = format!("{}: did not finish within {limit:?}", test.name());
+        running
+            .spawn(async move { (index, timeout(limit, test.run()).await.unwrap_or(Err(late))) });
+    }
+    let mut results = running.join_all().await;
+    results.sort();
+    let reasons = results.into_iter().filter_map(|(_, result)| result.err());
+    match Vec::from_iter(reasons).join("; ") {
+        none if none.is_empty() => Ok(()),
+        reasons => Err(reasons),
+    }
+}
+
+impl Test {
+    async fn run(self) -> Result<(), String> {
+        let (program, arguments) = match &self {
+            Test::Url(probe) => return probe.run().await,
+            Test::Script(script) => ("/bin/sh", vec!["-c".to_owned(), script.clone()]),
+            Test::Program(program, arguments) => (program.as_str(), arguments.clone()),
+        };
+        let mut command = Command::new(program);
+        command.args(arguments);
+        let reason = match run_briefly(command).await {
+            Ok((status, _)) if status.success() => return Ok(()),
+            Ok((status, output)) => {
+                let (code, output) = (shell_code(status), String::from_utf8_lossy(&output));
+                match Vec::from_iter(output.split_whitespace()).join(" ") {
+                    silent if silent.is_empty() => format!("exit code {code}"),
+                    words => format!("exit code {code}: {words}"),
+                }
+            }
+            Err(error) => format!("cannot start: {error}"),
+        };
+        Err(format!("{}: {reason}", self.name()))
+    }
+
+    /// Every reader of the registry sees it in reasons, so it has neither a command's arguments nor its variables.
+    fn name(&self) -> &str {
+        match self {
+            Test::Url(probe) => probe.name(),
+            Test::Script(script) => {
+                let first = script.split_whitespace().next();
+                first.filter(|word| !word.contains('=')).unwrap_or("sh")
+            }
+            Test::Program(program, _) => program,
+        }
+    }
+}

@@ -1,0 +1,332 @@
+//! The format of the file of services. Its keys are named after the options of `register`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use keystead_client::{Check, Endpoint, Identity, Register, Tls};
+use keystead_probes::Probe;
+use serde::de::{DeserializeSeed, Error, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+
+use super::located::{self, Map};
+use crate::commands::register::checks::{Test, Timing, combine};
+use crate::commands::register::values;
+
+/// The entries of a file, by their service and address.
+pub(super) type Entries = BTreeMap<(String, String), Entry>;
+
+/// One endpoint of the file.
+pub(super) struct Entry {
+    /// What the file says. An entry that says the same after a reload is left alone.
+    pub(super) fields: Fields,
+    pub(super) register: Register,
+    pub(super) check: Option<Check>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a map with the key `services`")]
+struct File {
+    services: Services,
+}
+
+struct Services(Entries);
+
+#[derive(Deserialize, PartialEq)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct Fields {
+    #[serde(deserialize_with = "name")]
+    name: String,
+    #[serde(deserialize_with = "address")]
+    address: String,
+    #[serde(default)]
+    tags: Vec<String>,
+    #[serde(default, deserialize_with = "metadata")]
+    metadata: Value,
+    #[serde(default, deserialize_with = "ttl")]
+    ttl: Option<Duration>,
+    #[serde(default)]
+    checks: Vec<CheckEntry>,
+    #[serde(default, deserialize_with = "time")]
+    check_interval: Option<Duration>,
+    #[serde(default, deserialize_with = "time")]
+    check_timeout: Option<Duration>,
+    #[serde(default, deserialize_with = "count")]
+    failure_threshold: Option<u32>,
+    #[serde(default, deserialize_with = "count")]
+    success_threshold: Option<u32>,
+}
+
+struct CheckEntry {
+    fields: CheckFields,
+    test: Test,
+}
+
+#[derive(Deserialize, PartialEq)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct CheckFields {
+    url: Option<String>,
+    #[serde(default)]
+    headers: BTreeMap<String, String>,
+    cacert: Option<PathBuf>,
+    server_name: Option<String>,
+    #[serde(default)]
+    skip_tls_verify: bool,
+    cert: Option<PathBuf>,
+    key: Option<PathBuf>,
+    command: Option<String>,
+    program: Option<Vec<String>>,
+}
+
+/// # Errors
+/// The first mistake, as `LINE: WHAT`.
+pub(super) fn parse(text: &str) -> Result<Entries, String> {
+    let parsed = yaml_serde::from_str::<File>(text);
+    parsed.map(|file| file.services.0).map_err(|error| {
+        let message = error.to_string();
+        let Some(place) = error.location() else {
+            return format!("1: {message}");
+        };
+        let (line, column) = (place.line(), place.column());
+        let message = message.replacen(&format!(" at line {line} column {column}"), "", 1);
+        // They look like spaces, and come with text that was copied from a web page.
+        let hint = match text.contains('\u{a0}') {
+            true => "; the file has no-break spaces, which must be replaced by spaces",
+            false => "",
+        };
+        format!("{line}: {message}{hint}")
+    })
+}
+
+impl<'de> Deserialize<'de> for Services {
+    /// A file that was cut off after `services:` must not withdraw everything, so nothing is not an empty list here.
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Services, D::Error> {
+        from.deserialize_any(Services(Entries::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Services {
+    type Value = Services;
+
+    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("a list whose entries begin with `- name:`")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Services, E> {
+        Err(E::custom("the list is missing; write `[]` for no services"))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Services, A::Error> {
+        while list
+            .next_element_seed(Map::new(|fields| self.add(fields)))?
+            .is_some()
+        {}
+        Ok(self)
+    }
+}
+
+impl Services {
+    fn add(&mut self, fields: Fields) -> Result<(), String> {
+        let (name, address) = (fields.name.clone(), fields.address.clone());
+        if self.0.contains_key(&(name.clone(), address.clone())) {
+            return Err(format!("{address} of {name} is listed twice"));
+        }
+        self.0.insert((name, address), Entry::new(fields)?);
+        Ok(())
+    }
+}
+
+impl Entry {
+    fn new(fields: Fields) -> Result<Entry, String> {
+        let endpoint = Endpoint {
+            address: fields.address.clone(),
+            metadata: fields.metadata.clone(),
+        };
+        let endpoint = endpoint.with_tags(&fields.tags).map_err(|it| it.message)?;
+        let mut register = Register::new(fields.name.clone(), endpoint);
+        register.ttl = fields.ttl.unwrap_or(register.ttl);
+        let timing = Timing {
+            interval: fields.check_interval,
+            timeout: fields.check_timeout,
+            failure_threshold: fields.failure_threshold,
+            success_threshold: fields.success_threshold,
+        };
+        if fields.checks.is_empty() && timing != Timing::default() {
+            return Err("the timing of checks is given, but no `checks`".to_owned());
+        }
+        let tests = fields.checks.iter().map(|check| check.test.clone());
+        Ok(Entry {
+            check: combine(tests.collect(), timing),
+            register,
+            fields,
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for CheckEntry {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<CheckEntry, D::Error> {
+        let build = |fields: CheckFields| fields.test().map(|test| CheckEntry { fields, test });
+        Map::new(build).deserialize(from)
+    }
+}
+
+impl PartialEq for CheckEntry {
+    fn eq(&self, other: &CheckEntry) -> bool {
+        self.fields == other.fields
+    }
+}
+
+impl CheckFields {
+    fn test(&self) -> Result<Test, String> {
+        let tls = self.tls()?;
+        if self.url.is_none() && (tls != Tls::default() || !self.headers.is_empty()) {
+            return Err("only a check with a `url` can have headers and TLS options".to_owned());
+        }
+        match (&self.url, &self.command, self.program.as_deref()) {
+            (Some(url), None, None) => {
+                let mut headers = self.headers.iter();
+                let probe = Probe::with_tls(url, &tls).and_then(|probe| {
+                    headers.try_fold(probe, |probe, (name, value)| probe.with_header(name, value))
+                });
+                probe.map(Test::Url).map_err(|error| error.to_string())
+            }
+            (None, Some(script), None) => Ok(Test::Script(values::script(script)?)),
+            (None, None, Some([program, arguments @ ..])) => {
+                Ok(Test::Program(program.clone(), arguments.to_vec()))
+            }
+            _ => Err("a check needs exactly one of `url`, `command` and `program`".to_owned()),
+        }
+    }
+
+    fn tls(&self) -> Result<Tls, &'static str> {
+        if self.cert.is_some() != self.key.is_some() {
+            return Err("`cert` and `key` need each other");
+        }
+        let identity = self.cert.clone().zip(self.key.clone());
+        Ok(Tls {
+            ca: self.cacert.clone(),
+            identity: identity.map(|(certificate, key)| Identity { certificate, key }),
+            server_name: self.server_name.clone(),
+            dangerously_skip_verify: self.skip_tls_verify,
+        })
+    }
+}
+
+fn name<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    located::text(from, values::service)
+}
+
+/// A warning would get lost in a service's log, so a doubtful address is a mistake too.
+fn address<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    located::text(from, |text| match values::judge_address(text) {
+        Err(bad) if !text.is_empty() => Err(format!("{text} {}", bad.why)),
+        _ => values::word(text).map_err(str::to_owned),
+    })
+}
+
+fn metadata<'de, D: Deserializer<'de>>(from: D) -> Result<Value, D::Error> {
+    let build = |map: serde_json::Map<String, Value>| Ok(values::metadata(map.into())?);
+    Map::new(build).deserialize(from)
+}
+
+fn ttl<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+    located::text(from, values::ttl).map(Some)
+}
+
+fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+    located::text(from, values::time).map(Some)
+}
+
+fn count<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
+    located::text(from, values::count).map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const START: &str = "services:\n- name: db\n  address: db:1\n- name: api\n  address: a:1\n";
+
+    #[test]
+    fn a_mistake_is_named_with_its_line() {
+        for (rest, line, cause) in [
+            ("  adress: a:1", 6, "unknown field `adress`"),
+            ("  ttl: 0", 6, "a second or more"),
+            ("  tags: primary", 6, "expected a sequence"),
+            (
+                "  metadata: {weight: heavy}",
+                6,
+                "`weight` must be a number",
+            ),
+            ("  check-interval: 5", 6, "with its unit"),
+            ("  check-interval: 5s", 4, "no `checks`"),
+            ("  address: a:2", 4, "duplicate field `address`"),
+            (
+                "  checks:\n  - url: tcp://a:1\n  - url: /health",
+                8,
+                "must begin with http://",
+            ),
+            ("  checks:\n  - http: http://a", 7, "unknown field `http`"),
+            (
+                "  checks:\n  - {url: 'tcp://a:1', headers: {A: b}}",
+                7,
+                "no headers",
+            ),
+            (
+                "  checks:\n  - {url: 'http://a', command: b}",
+                7,
+                "exactly one",
+            ),
+            ("  checks:\n  - command: ' '", 7, "is empty"),
+            (
+                "  checks:\n  - {url: 'https://a', cacert: no.pem}",
+                7,
+                "no.pem",
+            ),
+            ("- name: web", 6, "missing field `address`"),
+            ("- name: web\n  address: 0.0.0.0:80", 7, "names no host"),
+            ("- name: web/\n  address: a:1", 6, "slash"),
+            ("- name: db\n  address: db:1", 6, "listed twice"),
+            ("\tttl: 5s", 6, "tab character"),
+        ] {
+            let error = parse(&format!("{START}{rest}\n")).err().expect(rest);
+            assert!(
+                error.starts_with(&format!("{line}: ")) && error.contains(cause),
+                "{rest}: {error}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_an_explicit_list_may_be_empty() {
+        for text in ["", "# nothing", "services:", "- name: api"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+        assert!(parse("services: []").expect("it is valid").is_empty());
+    }
+
+    #[test]
+    fn tags_stay_the_text_that_the_file_has() {
+        let entries = parse(&format!(
+            "{START}  tags: [1.10, no, 007]\n  metadata: {{weight: 2}}"
+        ));
+        let entries = entries.expect("it is valid");
+        let api = &entries[&("api".to_owned(), "a:1".to_owned())];
+        let expected = json!({"tags": ["1.10", "no", "007"], "weight": 2});
+        assert_eq!(api.register.endpoint.metadata, expected);
+    }
+
+    #[test]
+    fn the_example_of_the_debian_package_is_valid() {
+        let example = include_str!("../../../../../packaging/debian/services.yaml");
+        assert!(parse(example).expect("it is valid").is_empty());
+        let enabled = example
+            .replace("\nservices: []", "\nservices:")
+            .replace("\n#  ", "\n  ");
+        assert_eq!(parse(&enabled).expect("it is valid").len(), 2);
+    }
+}

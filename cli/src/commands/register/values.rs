@@ -1,0 +1,127 @@
+//! Parses the values that the options of `register` and its file have in common.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use keystead_client::Endpoint;
+use serde_json::Value;
+
+use crate::duration;
+
+/// Why callers probably cannot reach an address.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct BadAddress {
+    /// What follows the address in a sentence.
+    pub(super) why: &'static str,
+    /// No caller can use it. Other addresses may have a meaning that only the callers know.
+    pub(super) is_certain: bool,
+}
+
+/// People often give the address on which the program listens, or build one from a variable that is not set.
+pub(super) fn judge_address(address: &str) -> Result<(), BadAddress> {
+    if address.starts_with("unix:") || address.starts_with("unix-abstract:") {
+        return Ok(());
+    }
+    let bad = |why, is_certain| Err(BadAddress { why, is_certain });
+    let endpoint = Endpoint::new(address);
+    let (host, port) = (endpoint.host(), endpoint.port());
+    let ip = host.parse::<IpAddr>().ok();
+    let is_port = |text: &str| text.parse::<u16>().is_ok_and(|port| port > 0);
+    let is_in_name = |letter: char| letter.is_alphanumeric() || "-_.".contains(letter);
+    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
+    if let Some(port) = port.filter(|port| !is_port(port)) {
+        bad(
+            "has no port from 1 to 65535 after its colon",
+            port.is_empty() || ip.is_some(),
+        )
+    } else if host.is_empty()
+        || is_port(address)
+        || ip.is_some_and(|ip| ip.to_canonical().is_unspecified())
+    {
+        bad(
+            "names no host, so callers on other hosts cannot reach it",
+            false,
+        )
+    } else if ip.is_none() && (!host.chars().all(is_in_name) || host.chars().all(is_numeric)) {
+        bad("has a host that is neither a name nor an IP address", false)
+    } else {
+        Ok(())
+    }
+}
+
+pub(super) fn service(text: &str) -> Result<String, &'static str> {
+    match text.ends_with('/') {
+        true => Err("the name of a service must not end with a slash"),
+        false => word(text),
+    }
+}
+
+/// An unset variable gives an empty word, and `$(hostname -I)` one with spaces.
+pub(super) fn word(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() {
+        Err("it is empty")
+    } else if text.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
+        Err("it contains a space or a control character")
+    } else {
+        Ok(text.to_owned())
+    }
+}
+
+/// A shell takes an empty script for a success.
+pub(super) fn script(text: &str) -> Result<String, &'static str> {
+    match text.trim() {
+        "" => Err("the command is empty"),
+        _ => Ok(text.to_owned()),
+    }
+}
+
+/// Resolvers ignore a weight or zone of the wrong type, so the mistake must show here.
+pub(super) fn metadata(metadata: Value) -> Result<Value, &'static str> {
+    let is_weight = |weight: &Value| weight.as_f64().is_some_and(|weight| weight >= 0.0);
+    if !metadata.get("weight").is_none_or(is_weight) {
+        Err("`weight` must be a number of at least 0")
+    } else if !metadata.get("zone").is_none_or(Value::is_string) {
+        Err("`zone` must be a string")
+    } else {
+        Ok(metadata)
+    }
+}
+
+/// A plain number means seconds, as in `lock --ttl`.
+pub(super) fn ttl(text: &str) -> Result<Duration, &'static str> {
+    let ttl = duration::parse(text).or_else(|_| duration::parse(&format!("{text}s")));
+    let ttl = ttl.ok().filter(|ttl| ttl.as_secs() > 0);
+    ttl.ok_or("expected a second or more, such as 10s or 1m")
+}
+
+pub(super) fn time(text: &str) -> Result<Duration, &'static str> {
+    let time = duration::parse(text).ok().filter(|time| !time.is_zero());
+    time.ok_or("expected a time above 0 with its unit, such as 500ms or 2s")
+}
+
+pub(super) fn count(text: &str) -> Result<u32, &'static str> {
+    let count = text.parse().ok().filter(|&count| count > 0);
+    count.ok_or("expected a whole number of at least 1")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_that_callers_cannot_use_is_noticed() {
+        let good = "10.0.0.1:80 10.0.0.1 [fd00::1]:80 fd00::1 web_1.example.com.:80 unix:///run/a.sock \
+                    https://web/a:b postgres://app:secret@db:5432/shop";
+        let doubtful = "0.0.0.0 0.0.0.0:80 http://0.0.0.0:80 [::]:80 :80 8080 10.0.0.256:80 10.0.0:80 $IP:80 \
+                        web:http queue:123456";
+        let useless =
+            "10.0.0.1: web: : 10.0.0.1:99999 10.0.0.1:0 10.0.0.1:$PORT http://10.0.0.1:/a";
+        for (addresses, expected) in [(good, None), (doubtful, Some(false)), (useless, Some(true))]
+        {
+            for address in addresses.split(' ') {
+                let found = judge_address(address).err().map(|it| it.is_certain);
+                assert_eq!(found, expected, "{address}");
+            }
+        }
+    }
+}
