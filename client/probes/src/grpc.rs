@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes};
 use h2::client::SendRequest;
 use http::header::{CONTENT_TYPE, TE};
-use http::{HeaderMap, Request, StatusCode};
+use http::{HeaderMap, Method, Request, StatusCode};
 use keystead_proto::health::health_check_response::ServingStatus;
 use keystead_proto::health::{HealthCheckRequest, HealthCheckResponse};
 use percent_encoding::percent_decode;
@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::Code;
 
-use crate::headers::{HOST, Headers};
+use crate::headers::Headers;
 use crate::reason;
 
 /// A flag for compression and the length precede each message.
@@ -71,13 +71,9 @@ async fn call(
 
 fn head(is_encrypted: bool, headers: &Headers) -> Request<()> {
     let scheme = if is_encrypted { "https" } else { "http" };
-    let authority = headers.get(HOST).unwrap_or_default();
-    let uri = format!("{scheme}://{authority}/grpc.health.v1.Health/Check");
-    let mut request = Request::post(uri);
-    for (name, value) in headers.without(HOST).iter() {
-        request = request.header(name, value);
-    }
-    request
+    headers
+        .http2_request(scheme, "/grpc.health.v1.Health/Check")
+        .method(Method::POST)
         .header(CONTENT_TYPE, "application/grpc")
         .header(TE, "trailers")
         .body(())

@@ -1,6 +1,7 @@
 //! The headers of a probe's request, in the user's order and spelling. This file does no I/O.
 
-use http::{HeaderName, HeaderValue};
+use http::request::Builder;
+use http::{HeaderName, HeaderValue, Request};
 
 use crate::error::InvalidProbe;
 
@@ -38,9 +39,19 @@ impl Headers {
         Headers(kept.chain(self.0.iter().cloned()).collect())
     }
 
-    pub(crate) fn without(&self, name: &str) -> Headers {
-        let others = self.0.iter().filter(|it| !it.0.eq_ignore_ascii_case(name));
-        Headers(others.cloned().collect())
+    /// Begins a request of HTTP/2, in which `Host` is the authority and `Connection` is forbidden.
+    pub(crate) fn http2_request(&self, scheme: &str, path: &str) -> Builder {
+        let authority = self.get(HOST).unwrap_or_default();
+        let request = Request::get(format!("{scheme}://{authority}{path}"));
+        let is_of_http1 = |name: &str| {
+            [HOST, "Connection"]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(name))
+        };
+        let headers = self.iter().filter(|(name, _)| !is_of_http1(name));
+        headers.fold(request, |request, (name, value)| {
+            request.header(name, value)
+        })
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {

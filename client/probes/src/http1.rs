@@ -1,33 +1,18 @@
 //! One GET over HTTP/1.1. It reads answers as leniently as curl, because health pages are often small scripts: they
 //! answer before they have read the request, and their headers have mistakes.
 
-use std::time::Duration;
-
 use http::StatusCode;
 use httparse::{EMPTY_HEADER, ParserConfig, Response, Status, parse_chunk_size};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
 
 use crate::headers::Headers;
 use crate::reason;
+use crate::reply::{BODY_LIMIT_BYTES, Reply, await_body};
 
-/// The probe reads a body even after a good status, because servers log an error if their client leaves early. It gives
-/// up after this many bytes.
-const BODY_LIMIT_BYTES: usize = 64 << 10;
-/// A body of unknown length may be a stream without an end. It must not hide the status behind the check's timeout.
-const BODY_TIME_LIMIT: Duration = Duration::from_millis(250);
 /// Far more than any server sends.
 const MAX_HEADERS: usize = 1000;
 
 const NOT_HTTP: &str = "the answer is not valid HTTP/1; the port may need another scheme";
-const CUT_OFF: &str = "the server closed the connection in the middle of its answer";
-
-/// An answer that is no failure.
-pub(crate) enum Answer {
-    Healthy,
-    /// The value of the header `Location`.
-    Redirect(Vec<u8>),
-}
 
 struct Head {
     status: StatusCode,
@@ -43,13 +28,11 @@ enum Framing {
     UntilClosed,
 }
 
-/// The reason of a failure quotes the body only if `may_quote`.
 pub(crate) async fn ask(
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
     path: &str,
     headers: &Headers,
-    may_quote: bool,
-) -> Result<Answer, String> {
+) -> Result<Reply, String> {
     let lines = headers
         .iter()
         .map(|(name, value)| format!("{name}: {value}\r\n"));
@@ -59,18 +42,15 @@ pub(crate) async fn ask(
     let _ = socket.flush().await;
     let mut bytes = Vec::new();
     let head = read_head(&mut socket, &mut bytes).await?;
-    let is_good = head.status.is_success() || head.status.is_redirection();
+    let has_length = matches!(head.framing, Framing::Length(_));
     let reading = read_body(&mut socket, head.framing, &mut bytes);
-    let read = match head.framing {
-        Framing::Length(_) if head.status.is_success() => reading.await,
-        _ => timeout(BODY_TIME_LIMIT, reading).await.unwrap_or(Ok(())),
-    };
-    match head.location {
-        Some(location) if head.status.is_redirection() => Ok(Answer::Redirect(location)),
-        _ if is_good => read.map(|()| Answer::Healthy),
-        _ if may_quote => Err(explain(head.status, &head.framing.content(&bytes).0)),
-        _ => Err(explain(head.status, &[])),
-    }
+    let is_cut_off = await_body(head.status, has_length, reading).await;
+    Ok(Reply {
+        status: head.status,
+        location: head.location,
+        body: head.framing.content(&bytes).0,
+        is_cut_off,
+    })
 }
 
 /// Skips interim answers, and leaves the beginning of the body in `bytes`.
@@ -131,20 +111,20 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(Head, usize)>, &'static str> {
     Ok(Some((head, length)))
 }
 
-/// Reads until the body is whole or reaches the limit.
+/// Reads until the body is whole or reaches the limit. Returns whether it was cut off.
 async fn read_body(
     socket: &mut (impl AsyncRead + Unpin),
     framing: Framing,
     bytes: &mut Vec<u8>,
-) -> Result<(), String> {
+) -> bool {
     while bytes.len() < BODY_LIMIT_BYTES && !framing.content(bytes).1 {
         match (socket.read_buf(bytes).await, framing) {
             (Ok(1..), _) => {}
             (_, Framing::UntilClosed) => break,
-            _ => return Err(CUT_OFF.to_owned()),
+            _ => return true,
         }
     }
-    Ok(())
+    false
 }
 
 impl Framing {
@@ -168,15 +148,4 @@ impl Framing {
             }
         }
     }
-}
-
-fn explain(status: StatusCode, body: &[u8]) -> String {
-    let status = match status.canonical_reason() {
-        Some(name) => format!("status {} {name}", status.as_u16()),
-        None => format!("status {}", status.as_u16()),
-    };
-    // The beginning of an HTML page says nothing.
-    let text = body.utf8_chunks().next().map(|chunk| chunk.valid());
-    let text = text.filter(|text| !text.trim_start().starts_with('<'));
-    reason::quoting(status, text.unwrap_or_default())
 }

@@ -19,9 +19,11 @@ mod error;
 mod grpc;
 mod headers;
 mod http1;
+mod http2;
 mod probe;
 mod reason;
 mod redirect;
+mod reply;
 mod socket;
 mod target;
 

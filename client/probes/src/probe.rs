@@ -10,10 +10,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::error::InvalidProbe;
 use crate::headers::{HOST, Headers};
-use crate::http1::Answer;
+use crate::reply::Answer;
 use crate::socket::Socket;
 use crate::target::{Protocol, Target};
-use crate::{grpc, http1, reason, redirect};
+use crate::{grpc, http1, http2, reason, redirect};
 
 /// As in Go's HTTP client, and so in the checks of Consul and Kubernetes.
 const MAX_REDIRECTS: usize = 10;
@@ -183,10 +183,13 @@ impl Request {
     async fn send(&self) -> Result<Answer, String> {
         let socket = Socket::connect(&self.target.host, self.target.port).await?;
         let Some(connector) = &self.connector else {
-            return self.ask(socket).await;
+            return self.ask(socket, false).await;
         };
         match connector.connect(&self.tls_name, socket).await {
-            Ok(encrypted) => self.ask(encrypted).await,
+            Ok(encrypted) => {
+                let is_http2 = encrypted.protocol() == Some(b"h2");
+                self.ask(encrypted, is_http2).await
+            }
             Err(error) if keystead_tls::is_plain_text(&error) => {
                 Err("the port speaks plain text, not TLS".to_owned())
             }
@@ -194,7 +197,11 @@ impl Request {
         }
     }
 
-    async fn ask(&self, socket: impl AsyncRead + AsyncWrite + Unpin) -> Result<Answer, String> {
+    async fn ask(
+        &self,
+        socket: impl AsyncRead + AsyncWrite + Unpin,
+        is_http2: bool,
+    ) -> Result<Answer, String> {
         let common = [
             (HOST, self.target.authority.as_str()),
             ("User-Agent", crate::USER_AGENT),
@@ -210,7 +217,11 @@ impl Request {
                 let headers = self
                     .headers
                     .after(common.into_iter().chain(http).chain(user));
-                http1::ask(socket, path.as_str(), &headers, self.is_own).await
+                let reply = match is_http2 {
+                    true => http2::ask(socket, path.as_str(), &headers).await?,
+                    false => http1::ask(socket, path.as_str(), &headers).await?,
+                };
+                reply.judge(self.is_own)
             }
             Protocol::Grpc { service } => {
                 let headers = self.headers.after(common);
@@ -231,8 +242,8 @@ impl Request {
 
 fn connector(tls: &Tls, protocol: &Protocol) -> io::Result<Connector> {
     let alpn = match protocol {
-        Protocol::Grpc { .. } => "h2",
-        _ => "http/1.1",
+        Protocol::Grpc { .. } => vec!["h2".to_owned()],
+        _ => vec!["h2".to_owned(), "http/1.1".to_owned()],
     };
     Connector::new(ConnectorSettings {
         trust: match &tls.ca {
@@ -248,6 +259,6 @@ fn connector(tls: &Tls, protocol: &Protocol) -> io::Result<Connector> {
         }),
         server_name: tls.server_name.clone(),
         protocols: Protocols::default(),
-        alpn: vec![alpn.to_owned()],
+        alpn,
     })
 }

@@ -244,7 +244,7 @@ async fn the_password_and_the_query_reach_the_server_but_not_the_reason() {
 
 #[tokio::test]
 async fn a_server_may_answer_before_the_request_but_must_finish_its_answer() {
-    let cut_off = "the server closed the connection in the middle of its answer";
+    let cut_off = "the server broke off in the middle of its answer";
     for (answer, expected) in [
         (OK, "passed"),
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", cut_off),
@@ -426,6 +426,39 @@ async fn tls_passes_only_with_the_right_authority_and_name() {
             let outcome = outcome(&format!("{scheme}://{}", address.await), &tls).await;
             assert!(outcome.contains(expected), "{scheme}: {outcome}");
         }
+    }
+}
+
+#[tokio::test]
+async fn an_https_server_may_speak_only_http2() {
+    for (status, body, expected) in [
+        (200, "x".repeat(100_000), "passed"),
+        (
+            503,
+            "no database".to_owned(),
+            "status 503 Service Unavailable: no database",
+        ),
+    ] {
+        let (acceptor, own) = certified("h2");
+        let address = server(async move |socket| {
+            let socket = acceptor.accept(socket).await.expect("TLS");
+            let mut connection = h2::server::handshake(socket).await?;
+            while let Some(call) = connection.accept().await {
+                let (request, mut respond) = call?;
+                assert_eq!(
+                    (request.method().as_str(), request.uri().path()),
+                    ("GET", "/up")
+                );
+                let head = Response::builder()
+                    .status(status)
+                    .header("content-length", body.len());
+                let mut stream = respond.send_response(head.body(()).expect("valid"), false)?;
+                stream.send_data(Bytes::from(body.clone()), true)?;
+            }
+            Ok::<_, h2::Error>(())
+        });
+        let url = format!("https://{}/up", address.await);
+        assert_eq!(outcome(&url, &trusting(&own)).await, expected);
     }
 }
 

@@ -14,6 +14,13 @@ use crate::handshake_error;
 #[derive(Debug)]
 pub struct ClientStream<S>(pub(crate) TlsStream<S>);
 
+impl<S> ClientStream<S> {
+    /// The protocol that the server has chosen by ALPN, if it has chosen one.
+    pub fn protocol(&self) -> Option<&[u8]> {
+        self.0.get_ref().1.alpn_protocol()
+    }
+}
+
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for ClientStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
