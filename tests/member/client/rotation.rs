@@ -225,8 +225,22 @@ async fn keys_of_other_clients_leave_for_maintenance_and_return_as_they_were() {
             .await
             .expect("a read")
             .expect("a key");
-        assert_eq!((back.value, back.lease), (by_go.value, lease));
+        assert_eq!((&back.value, back.lease), (&by_go.value, lease));
         assert_eq!(keys_below(&operator, "services/").await, 1);
+
+        // A key that its client has written again meanwhile is the newer one.
+        let target = instance(ADDRESS);
+        operator
+            .start_maintenance(&target, "")
+            .await
+            .expect("started");
+        operator
+            .put(back.key.clone(), by_go.value)
+            .await
+            .expect("written");
+        operator.end_maintenance(&target).await.expect("ended");
+        let newer = operator.get(back.key).await.expect("a read");
+        assert_eq!(newer.expect("a key").lease, 0);
     })
     .await;
 }

@@ -1,6 +1,6 @@
 //! Starts, ends and lists maintenance. Every step may be repeated, so a call that has failed is finished by the next.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::SystemTime;
 
 use bytes::Bytes;
@@ -137,6 +137,10 @@ impl Client {
         for stand_in in stand_ins {
             self.txn(stand_in.replace_with(None)).await?;
         }
+        let unaware = others
+            .iter()
+            .filter(|it| Follows::of(&it.kv.value).is_none());
+        let taken: HashSet<_> = unaware.map(|it| it.kv.key.clone()).collect();
         for found in others.into_iter().filter(|it| target.covers(&it.entry)) {
             if let Some(mark) = self.first_mark_of(&found.entry).await? {
                 if !ended.remaining.contains(&mark) {
@@ -145,11 +149,13 @@ impl Client {
             } else if let Some(healthy) = unpark(&found.kv, &found.entry) {
                 // This library has taken the deletion for a removal. It would not withdraw a key that came back.
                 let is_given_up = found.entry.process.is_some();
-                self.txn(found.replace_with((!is_given_up).then_some(healthy)))
-                    .await?;
-                ended
-                    .need_restart
-                    .extend(is_given_up.then_some(found.entry));
+                // Its client may have written the key again, with a newer lease.
+                let is_back = taken.contains(&healthy.key);
+                let restored = (!is_given_up && !is_back).then_some(healthy);
+                self.txn(found.replace_with(restored)).await?;
+                if is_given_up && !is_back {
+                    ended.need_restart.push(found.entry);
+                }
             }
         }
         Ok(ended)
