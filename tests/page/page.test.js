@@ -60,6 +60,19 @@ scenario("every view works, empty and full, and shows markup as text", {}, async
   await shows(page.getByRole("list", { name: "History" }), "first");
 });
 
+scenario("an instance goes into maintenance and returns", {}, async (visit) => {
+  const { cluster } = visit;
+  const page = await visit.open("services");
+  const row = page.getByRole("row").filter({ hasText: "10.0.0.1:80" });
+  cluster.command("register", TTL, "services/api", "10.0.0.1:80");
+  await shows(row, "Healthy");
+  await cluster.insist("maintenance", "start", "--host=10.0.0.1", "--reason", MARKUP);
+  await shows(row, MARKUP);
+  await shows(page.getByRole("main"), "0 of 1 healthy, 1 in maintenance");
+  await cluster.insist("maintenance", "end", "--host=10.0.0.1");
+  await shows(row, "Healthy");
+});
+
 scenario("a lock changes hands", {}, async (visit) => {
   const { cluster } = visit;
   const page = await visit.open("locks");

@@ -98,3 +98,16 @@ test("an address counts once, and fails only without a healthy registration", ()
   );
   assert.deepEqual(listed, ["api b:1 refused", "api a:1 zone: new", "db unix:///run/db", "go c:1"]);
 });
+
+test("maintenance shows before a failure, and also for an instance that is stopped", () => {
+  const all = decoded(registrations(false), [
+    ["s/api#failing/a:1#1", 1, { Op: "failing", Address: "a:1", Reason: "in maintenance: kernel", Maintenance: true }],
+    ["s/api#failing/a:1#2", 2, { Op: "failing", Address: "a:1", Reason: "refused" }],
+    ["s/api/b:1#maintenance", 3, { Op: "maintenance", Address: "b:1", Reason: "disk" }],
+    ["s/#maintenance/a", 4, { Op: "maintenance", Host: "a", Reason: "kernel" }],
+  ]);
+  const [{ name, endpoints, inMaintenance }, ...others] = servicesOf(all);
+  assert.deepEqual([name, inMaintenance, others], ["s/api", 2, []]);
+  assert.equal(endpoints.map(({ failure }) => failure?.reason).join(), "kernel,disk");
+  assert.ok(registrations(false).mayBe("s/api/b:1#maintenance", 0n));
+});

@@ -1,7 +1,8 @@
 // Services and their endpoints, from the keys of their registrations:
 //
 //   SERVICE/ADDRESS, SERVICE/ADDRESS#ID   healthy, in the form of Go's `naming/endpoints`
-//   SERVICE#failing/ADDRESS#ID            its check fails, and the value has the reason
+//   SERVICE#failing/ADDRESS#ID            its check fails or it is in maintenance, and the value has the reason
+//   SERVICE/ADDRESS#maintenance           an operator's mark, which stays while the instance is stopped
 
 import { ascending } from "../api/ranges.js";
 import { fromText } from "../formats/bytes.js";
@@ -23,8 +24,9 @@ import { decodeProcess } from "./process.js";
  * @property {string[]} metadata As in `zone: a`.
  * @property {Process | undefined} process
  * @property {{ reason: string, sinceSecs: number | undefined } | undefined} failure
+ * @property {boolean} inMaintenance The failure has the operator's reason.
  */
-/** @typedef {{ name: Bytes, endpoints: Registration[], healthy: number }} Service */
+/** @typedef {{ name: Bytes, endpoints: Registration[], healthy: number, inMaintenance: number }} Service */
 
 const FAILING = "#failing";
 
@@ -32,20 +34,25 @@ const FAILING = "#failing";
 const METADATA = { fields: 8, characters: 80 };
 
 /**
- * @param {boolean} readsAll Whether to read each value. Otherwise a key needs a lease or a port in its name.
+ * @param {boolean} readsAll Whether to read each value. Otherwise a key needs a lease, or a port or a mark in its name.
  * @returns {Kind<Registration>}
  */
 export function registrations(readsAll) {
   return {
     // The events of Kubernetes have leases too, and are many.
-    mayBe: (key, lease) => readsAll || (!key.startsWith("/registry/") && (lease !== 0n || /:\d+$/.test(key))),
+    mayBe: (key, lease) =>
+      readsAll || (!key.startsWith("/registry/") && (lease !== 0n || /(:\d+|#maintenance)$/.test(key))),
     decode({ key, value, modRevision, lease }) {
       const fields = parseObject(value);
       const isFailing = fields?.string("Op") === "failing";
-      const address = fields?.string(isFailing ? "Address" : "Addr");
+      const isMark = fields?.string("Op") === "maintenance";
+      const address = fields?.string(isFailing || isMark ? "Address" : "Addr");
       if (!fields || !address || !key.includes("/")) return undefined;
       const parent = parentOf(key, fromText(address));
       if (isFailing && !parent.endsWith(FAILING)) return undefined;
+      const inMaintenance = isMark || fields.get("Maintenance") === true;
+      const stored = fields.string("Reason") ?? "";
+      const reason = isFailing && inMaintenance ? stored.replace(/^in maintenance(: )?/, "") : stored;
       return {
         service: isFailing ? parent.slice(0, -FAILING.length) : parent,
         address,
@@ -54,7 +61,8 @@ export function registrations(readsAll) {
         lease,
         metadata: summary(fields.get("Metadata") ?? null),
         process: decodeProcess(fields.object("Process")),
-        failure: isFailing ? { reason: fields.string("Reason") ?? "", sinceSecs: fields.number("Since") } : undefined,
+        failure: isFailing || isMark ? { reason, sinceSecs: fields.number("Since") } : undefined,
+        inMaintenance,
       };
     },
   };
@@ -83,16 +91,19 @@ function summary(metadata) {
 }
 
 /**
- * An address counts once, by its newest registration. It fails only if none of its registrations is healthy.
+ * An address counts once, by its newest registration. It fails only if none of its registrations is healthy or in
+ * maintenance.
  * @param {Iterable<Registration>} all
  * @returns {Service[]} Those with a failing endpoint come first.
  */
 export function servicesOf(all) {
+  const rank = (/** @type {Registration} */ { failure, inMaintenance }) => (failure ? Number(inMaintenance) : 2);
   const services = [...groupBy(all, ({ service }) => service)].map(([name, own]) => {
-    own.sort((a, b) => Number(!a.failure) - Number(!b.failure) || ascending(a.modRevision, b.modRevision));
+    own.sort((a, b) => rank(a) - rank(b) || ascending(a.modRevision, b.modRevision));
     const endpoints = [...new Map(own.map((registration) => [registration.address, registration])).values()];
-    endpoints.sort((a, b) => Number(!a.failure) - Number(!b.failure) || ascending(a.address, b.address));
-    return { name, endpoints, healthy: endpoints.filter(({ failure }) => !failure).length };
+    endpoints.sort((a, b) => rank(a) - rank(b) || ascending(a.address, b.address));
+    const inMaintenance = endpoints.filter((endpoint) => endpoint.inMaintenance).length;
+    return { name, endpoints, healthy: endpoints.filter(({ failure }) => !failure).length, inMaintenance };
   });
   const isWell = (/** @type {Service} */ service) => Number(service.healthy === service.endpoints.length);
   return services.sort((a, b) => isWell(a) - isWell(b) || ascending(a.name, b.name));

@@ -48,13 +48,14 @@ export function servicesView(access) {
 }
 
 /** @param {Service} service */
-function card({ name, endpoints, healthy }) {
+function card({ name, endpoints, healthy, inMaintenance }) {
   const title = printable(name);
-  const tone = healthy === endpoints.length ? "good" : healthy > 0 ? "warning" : "bad";
+  const tone = healthy === 0 ? "bad" : healthy + inMaintenance === endpoints.length ? "good" : "warning";
+  const counts = `${healthy} of ${endpoints.length} healthy${inMaintenance ? `, ${inMaintenance} in maintenance` : ""}`;
   return h(
     "section.card.endpoints",
     { key: name, "aria-label": title },
-    h("header", h("h2.name", title), badge(tone, `${healthy} of ${endpoints.length} healthy`)),
+    h("header", h("h2.name", title), badge(tone, counts)),
     firstOf(endpoints, "endpoint", (shown) =>
       table(`Endpoints of ${title}`, shown, ({ address }) => address, [
         { title: "Address", cell: address },
@@ -73,6 +74,8 @@ function address({ key, address, metadata }) {
 }
 
 /** @param {Registration} endpoint */
-function health({ failure }) {
-  return failure ? [badge("bad", "Failing"), " ", h("span.below", failure.reason)] : badge("good", "Healthy");
+function health({ failure, inMaintenance }) {
+  if (!failure) return badge("good", "Healthy");
+  const state = inMaintenance ? badge("neutral", "Maintenance") : badge("bad", "Failing");
+  return [state, " ", h("span.below", failure.reason)];
 }
