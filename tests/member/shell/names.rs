@@ -138,4 +138,15 @@ async fn only_the_second_debian_package_takes_the_place_of_etcd() {
     ] {
         assert!(root.join("usr/share").join(file).is_file(), "{file}");
     }
+    // The service that registers finds a valid file where it looks for one.
+    let unit = std::fs::read_to_string(root.join("lib/systemd/system/keystead-register.service"));
+    let unit = unit.expect("the package has the service");
+    let validate = unit
+        .lines()
+        .find_map(|line| line.strip_prefix("ExecReload=/usr/bin/keystead "));
+    let validate = validate
+        .expect("a reload looks for mistakes")
+        .replace(" /", &format!(" {}/", root.display()));
+    let (code, _, errors) = run(&root.join("usr/bin/keystead"), &validate).await;
+    assert_eq!(code, 0, "{errors}");
 }
