@@ -153,7 +153,7 @@ typedef enum ks_endpoint_state {
    */
   KS_ENDPOINT_STATE_LOST = 1,
   /**
-   * Its check fails: see `ks_registration_failure`. It returns when the check passes.
+   * Its check fails or it is in maintenance: see `ks_registration_failure`. It returns when neither is the case.
    */
   KS_ENDPOINT_STATE_FAILING = 2,
   /**
@@ -1402,6 +1402,14 @@ typedef struct ks_resolve_options {
    * Leaves out the services below this one, such as `api/admin` for `api`.
    */
   bool exact;
+  /**
+   * The resolver has only the endpoints with all of these strings in their metadata's array `tags`.
+   */
+  const char *const *tags;
+  /**
+   * Their number.
+   */
+  size_t tags_len;
 } ks_resolve_options;
 
 /**

@@ -147,7 +147,7 @@ pub enum ks_endpoint_state {
     Registered = 0,
     /// Its session was lost. It is being registered again.
     Lost = 1,
-    /// Its check fails: see `ks_registration_failure`. It returns when the check passes.
+    /// Its check fails or it is in maintenance: see `ks_registration_failure`. It returns when neither is the case.
     Failing = 2,
     /// Another client deleted its key.
     Removed = 3,

@@ -5,7 +5,7 @@ use std::ffi::c_char;
 use keystead_facade as facade;
 use keystead_facade::{Pick, Result, arguments};
 
-use crate::arguments::{Options, flag, ks_bytes, optional_text, text, time};
+use crate::arguments::{Options, flag, ks_bytes, optional_text, text, texts, time};
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
@@ -40,6 +40,10 @@ pub struct ks_resolve_options {
     pub avoid_for_ms: i64,
     /// Leaves out the services below this one, such as `api/admin` for `api`.
     pub exact: flag,
+    /// The resolver has only the endpoints with all of these strings in their metadata's array `tags`.
+    pub tags: *const *const c_char,
+    /// Their number.
+    pub tags_len: usize,
 }
 
 // SAFETY: it begins with its size, and has only numbers and pointers.
@@ -59,7 +63,8 @@ pub unsafe extern "C" fn ks_resolve_with(
         let options = crate::arguments::options(options)?;
         let (zone, avoid_for) = (optional_text(options.zone)?, time(options.avoid_for_ms)?);
         let resolve = arguments::resolve(service.read()?, options.exact.is_set(), zone, avoid_for)?;
-        Ok(handles::get(client)?.resolve_with(resolve))
+        let tags = arguments::tags(texts(options.tags, options.tags_len)?)?;
+        Ok(handles::get(client)?.resolve_with(resolve, tags))
     })
 }
 

@@ -225,6 +225,20 @@ pub fn endpoint(address: String, metadata: &str) -> Result<Endpoint> {
     })
 }
 
+/// Adds tags to the metadata of an endpoint.
+pub fn tagged(endpoint: Endpoint, tags: Vec<String>) -> Result<Endpoint> {
+    let tagged = endpoint.with_tags(tags);
+    tagged.map_err(|error| Refused::Value(error.message))
+}
+
+/// The tags that a resolver asks for. An empty one comes from an unset variable, and would match nothing.
+pub fn tags(tags: Vec<String>) -> Result<Vec<String>> {
+    match tags.iter().any(String::is_empty) {
+        true => Err(Refused::Value("a tag must not be empty".into())),
+        false => Ok(tags),
+    }
+}
+
 /// What a resolver follows and prefers. Without `avoid_for` it avoids a reported address for the client's default time.
 pub fn resolve(
     service: Bytes,

@@ -53,14 +53,14 @@ impl Client {
 
     /// Follows the healthy endpoints of a service and of the services below it.
     pub fn resolve(&self, service: Bytes) -> Call<Resolver> {
-        self.resolve_with(Resolve::new(service))
+        self.resolve_with(Resolve::new(service), Vec::new())
     }
 
-    /// Like [`Client::resolve`], with the options of [`arguments::resolve`](crate::arguments::resolve).
-    pub fn resolve_with(&self, resolve: Resolve) -> Call<Resolver> {
+    /// Like [`Client::resolve`], with the options of [`arguments::resolve`](crate::arguments::resolve). It has only the endpoints with all `tags`.
+    pub fn resolve_with(&self, resolve: Resolve, tags: Vec<String>) -> Call<Resolver> {
         self.call(|client| async move {
             Ok(Resolver(Arc::new(ProcessLocal::new(
-                client.resolve_with(resolve).await?,
+                client.resolve_with(resolve).await?.with_tags(tags),
             ))))
         })
     }

@@ -42,7 +42,16 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             let zone = args.optional(Arguments::text)?;
             let avoid_for = args.optional(Arguments::duration)?;
             let resolve = arguments::resolve(service, exact, zone, avoid_for)?;
-            Ok(Some(client.resolve_with(resolve).into()))
+            let tags = arguments::tags(args.list(Arguments::text)?)?;
+            Ok(Some(client.resolve_with(resolve, tags).into()))
+        }
+        "Registry.withTags" => {
+            let tagged = arguments::tagged(endpoint(args)?, args.list(Arguments::text)?)?;
+            Ok(Some(Method::now(tagged)))
+        }
+        "Registry.tags" => {
+            let tags: Vec<_> = endpoint(args)?.tags().map(str::to_owned).collect();
+            Ok(Some(Method::now(tags)))
         }
         "Registry.services" => {
             let client: Client = args.object()?;

@@ -19,7 +19,7 @@ pub(crate) struct CheckRunner(facade::CheckRunner);
 #[pymethods]
 impl Client {
     /// Without a `url` the check is a function, and the call comes with its runner.
-    #[pyo3(signature = (service, address, metadata, ttl, *, url, interval, timeout, failure_threshold, success_threshold, ca, cert, key,
+    #[pyo3(signature = (service, address, metadata, tags, ttl, *, url, interval, timeout, failure_threshold, success_threshold, ca, cert, key,
         server_name, insecure_skip_verify))]
     #[expect(clippy::too_many_arguments, reason = "they are Python's keywords")]
     fn register_checked(
@@ -27,6 +27,7 @@ impl Client {
         service: Data,
         address: String,
         metadata: &str,
+        tags: Vec<String>,
         ttl: Option<Ttl>,
         url: Option<&str>,
         interval: Option<Length>,
@@ -39,7 +40,7 @@ impl Client {
         server_name: Option<String>,
         insecure_skip_verify: bool,
     ) -> PyResult<(Call, Option<CheckRunner>)> {
-        let register = register(service, address, metadata, ttl)?;
+        let register = register(service, address, metadata, tags, ttl)?;
         let options = CheckOptions {
             interval: interval.map(|interval| interval.0),
             timeout: timeout.map(|timeout| timeout.0),

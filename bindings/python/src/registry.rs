@@ -43,30 +43,33 @@ impl From<facade::Resolver> for Resolver {
 
 #[pymethods]
 impl Client {
-    #[pyo3(signature = (service, address, metadata, ttl))]
+    #[pyo3(signature = (service, address, metadata, tags, ttl))]
     fn register(
         &self,
         service: Data,
         address: String,
         metadata: &str,
+        tags: Vec<String>,
         ttl: Option<Ttl>,
     ) -> PyResult<Call> {
         Ok(self
             .0
-            .register(register(service, address, metadata, ttl)?)
+            .register(register(service, address, metadata, tags, ttl)?)
             .into())
     }
 
-    #[pyo3(signature = (service, exact, zone, avoid_for))]
+    #[pyo3(signature = (service, exact, zone, avoid_for, tags))]
     fn resolve(
         &self,
         service: Data,
         exact: bool,
         zone: Option<String>,
         avoid_for: Option<Length>,
+        tags: Vec<String>,
     ) -> PyResult<Call> {
         let resolve = arguments::resolve(service.0, exact, zone, avoid_for.map(|time| time.0));
-        Ok(self.0.resolve_with(resolve.map_err(refused)?).into())
+        let tags = arguments::tags(tags).map_err(refused)?;
+        Ok(self.0.resolve_with(resolve.map_err(refused)?, tags).into())
     }
 
     fn services(&self, prefix: Data) -> Call {
@@ -78,9 +81,11 @@ pub(crate) fn register(
     service: Data,
     address: String,
     metadata: &str,
+    tags: Vec<String>,
     ttl: Option<Ttl>,
 ) -> PyResult<Register> {
-    let register = Register::new(name(service)?, endpoint((address, metadata.to_owned()))?);
+    let endpoint = arguments::tagged(endpoint((address, metadata.to_owned()))?, tags);
+    let register = Register::new(name(service)?, endpoint.map_err(refused)?);
     let ttl = ttl.map_or(register.ttl, |ttl| ttl.0);
     Ok(Register { ttl, ..register })
 }

@@ -291,6 +291,22 @@ def test_an_exact_resolver_leaves_out_the_services_below(face, client, other):
         assert face.do(client.resolve("api", exact=True)).endpoints() == [Endpoint(ADDRESS)]
 
 
+def test_a_resolver_with_tags_has_only_their_endpoints(face, client, other):
+    with (
+        other.register("db", "a:1", metadata={"zone": "a"}, tags=["primary", "v2"], ttl=TTL),
+        other.register("db", "b:1", tags="v2", check=lambda: True, ttl=TTL),
+    ):
+        both = face.do(client.resolve("db", tags="v2")).endpoints()
+        assert [each.tags for each in both] == [["primary", "v2"], ["v2"]]
+        assert face.do(client.resolve("db", tags={"v2", "primary"})).endpoints() == both[:1]
+        assert face.do(client.resolve("db", tags=["replica"])).pick() is None
+    assert Endpoint("a:1", {"tags": "v2"}).tags == []
+    with pytest.raises(ValueError, match="must not be empty"):
+        face.do(client.resolve("db", tags=""))
+    with pytest.raises(ValueError, match="must be an object"):
+        face.do(client.register("db", "a:1", metadata=7, tags="v2"))
+
+
 def test_a_pick_follows_reports_weights_and_zones(face, client, other):
     a, b = Endpoint("a:1", {"zone": "a", "weight": 0}), Endpoint("b:1", {"zone": "b"})
     with (

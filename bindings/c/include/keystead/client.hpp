@@ -264,8 +264,10 @@ public:
     }
 
     Returns<Face, Resolver> resolve(std::string_view service, const ResolveOptions& options) const {
-        const ks_resolve_options raw{sizeof raw, detail::optional_text(options.zone), options.avoid_for.count(),
-                                     options.exact};
+        const auto zone = detail::optional_text(options.zone);
+        const auto tags = detail::texts(options.tags);
+        const ks_resolve_options raw{sizeof raw,    zone,        options.avoid_for.count(),
+                                     options.exact, tags.data(), tags.size()};
         return Face::run(ks_resolve_with(handle_, detail::bytes(service), &raw), detail::object<Resolver>);
     }
 

@@ -33,7 +33,7 @@ enum class RegistrationState {
     Registered = KS_ENDPOINT_STATE_REGISTERED,
     /// Its session was lost. It is being registered again.
     Lost = KS_ENDPOINT_STATE_LOST,
-    /// Its check fails. It returns when the check passes.
+    /// Its check fails or it is in maintenance. It returns when neither is the case.
     Failing = KS_ENDPOINT_STATE_FAILING,
     /// Another client deleted its key.
     Removed = KS_ENDPOINT_STATE_REMOVED,
@@ -66,6 +66,8 @@ struct ResolveOptions {
     std::string zone{};
     /// How long `pick` avoids an address after `report_failure`. By default ten seconds.
     std::chrono::milliseconds avoid_for{};
+    /// The resolver has only the endpoints with all of these strings in their metadata's array `tags`.
+    std::vector<std::string> tags{};
 };
 
 namespace detail {

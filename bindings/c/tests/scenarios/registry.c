@@ -169,6 +169,16 @@ void an_exact_resolver_leaves_out_the_services_below(void) {
     check(found(ok(ks_resolve_with(other, t("api"), OPTIONS(ks_resolve_options, .exact = true)))) == 1);
 }
 
+void a_resolver_with_tags_has_only_their_endpoints(void) {
+    ok(ks_register(client, t("db"), "a:1", "{\"tags\":[\"primary\",\"v2\"]}", LIMIT_MS));
+    ok(ks_register(client, t("db"), "b:1", "{\"tags\":[\"v2\"]}", LIMIT_MS));
+    const char *tags[] = {"v2", "primary", ""};
+    check(found(ok(ks_resolve_with(other, t("db"), OPTIONS(ks_resolve_options, .tags = tags, .tags_len = 1)))) == 2);
+    check(found(ok(ks_resolve_with(other, t("db"), OPTIONS(ks_resolve_options, .tags = tags, .tags_len = 2)))) == 1);
+    fails(KS_ERROR_KIND_INVALID_ARGUMENT,
+          ks_resolve_with(other, t("db"), OPTIONS(ks_resolve_options, .tags = tags, .tags_len = 3)));
+}
+
 static bool is(ks_service_endpoint *picked, const char *address) {
     bool same_address = strcmp(picked->address, address) == 0;
     ks_free(picked);

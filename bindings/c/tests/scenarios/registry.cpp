@@ -115,6 +115,14 @@ SCENARIO(an_exact_resolver_leaves_out_the_services_below) {
     expect(found(other.resolve("api")) == 2 && other.resolve("api", {.exact = true}).endpoints() == std::vector{HERE});
 }
 
+SCENARIO(a_resolver_with_tags_has_only_their_endpoints) {
+    const Endpoint primary{"a:1", R"({"tags":["primary","v2"]})"}, replica{"b:1", R"({"tags":["v2"]})"};
+    const Registration first = client.register_endpoint("db", primary, LIMIT);
+    const Registration second = client.register_endpoint("db", replica, LIMIT);
+    expect(found(other.resolve("db", {.tags = {"v2"}})) == 2);
+    expect(other.resolve("db", {.tags = {"v2", "primary"}}).endpoints() == std::vector{primary});
+}
+
 SCENARIO(a_pick_follows_reports_weights_and_zones) {
     const Endpoint a{"a:1", R"({"weight":0,"zone":"a"})"}, b{"b:1", R"({"zone":"b"})"};
     const Registration first = client.register_endpoint("svc", a, LIMIT),

@@ -59,6 +59,7 @@
     DO(a_drain_withdraws_first_and_then_waits)                                                                                              \
     DO(an_address_stays_while_any_of_its_registrations_does)                                                                                \
     DO(an_exact_resolver_leaves_out_the_services_below)                                                                                     \
+    DO(a_resolver_with_tags_has_only_their_endpoints)                                                                                       \
     DO(a_pick_follows_reports_weights_and_zones)                                                                                            \
     /* operators.c */                                                                                                                       \
     DO(operators_learn_how_a_member_is)                                                                                                     \

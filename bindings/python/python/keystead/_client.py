@@ -42,7 +42,7 @@ from ._recipes import (
     RwLock,
     Semaphore,
 )
-from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
+from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver, tag_list
 from ._session import AsyncLease, AsyncSession, Lease, Session, SessionVerbs
 from ._stm import AsyncStm, Stm
 from ._values import Data, FilePath, HasLease, Length, LockQueue, Service, locks, services
@@ -287,13 +287,15 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         address: str,
         *,
         metadata: Any = None,
+        tags: str | Iterable[str] = (),
         ttl: Length | None = None,
         check: Check | str | Callable[[], object] | None = None,
     ) -> Opens[Registration]:
         """Registers an address of a service. Returns a registration, which is a context manager.
 
         If this process dies, the registration disappears after `ttl` (10 s by default). `metadata` is any value that
-        can be written as JSON; resolvers read its "weight" and "zone". Several processes may register the same address.
+        can be written as JSON; resolvers read its "weight" and "zone". `tags` are added to its "tags". Several
+        processes may register the same address.
 
         With a `check`, the address is registered only while that passes. It is a URL, a function, or a `Check` with
         options. This call waits for its first run; if that fails, the registration begins in the state "failing".
@@ -306,7 +308,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         >>> async with client.register("services/api", "10.0.0.1:80", metadata={"zone": "a"}):
         ...     print("clients that resolve services/api find this address")
         """
-        given = service, address, json.dumps(metadata), ttl
+        given = service, address, json.dumps(metadata), tag_list(tags), ttl
         wrap = functools.partial(self._Registration, client=self._native, place=Site().place)
         if check is None:
             return self._open(self._native.register(*given), wrap)
@@ -317,14 +319,20 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         return self._Registration._open_checked(call, wrap, runner, check.probe)
 
     def resolve(
-        self, service: Data, *, exact: bool = False, zone: str | None = None, avoid_for: Length | None = None
+        self,
+        service: Data,
+        *,
+        tags: str | Iterable[str] = (),
+        exact: bool = False,
+        zone: str | None = None,
+        avoid_for: Length | None = None,
     ) -> Opens[Resolver]:
         """Follows the healthy addresses of a service. Returns a resolver, which is a context manager and already knows
         every address that was registered before this call.
 
         Like Go's resolver, it includes the services below this one, such as "api/admin" for "api"; `exact=True` leaves
         them out. `pick` prefers the addresses whose metadata has this `zone`, and avoids an address for `avoid_for`
-        (10 s) after `report_failure`.
+        (10 s) after `report_failure`. With one or more `tags`, it has only the addresses that have them all.
 
         >>> with client.resolve("services/api") as api:
         ...     if endpoint := api.pick():
@@ -334,7 +342,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         ...     if endpoint := api.pick():
         ...         print("ask", endpoint.address)
         """
-        opening = functools.partial(self._native.resolve, service, exact, zone, avoid_for)
+        opening = functools.partial(self._native.resolve, service, exact, zone, avoid_for, tag_list(tags))
         return self._open(opening(), functools.partial(self._Resolver, opening=opening))
 
     def services(self, prefix: Data = "") -> Returns[list[Service]]:

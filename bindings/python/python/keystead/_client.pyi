@@ -132,11 +132,18 @@ class Client:
         address: str,
         *,
         metadata: Any = None,
+        tags: str | Iterable[str] = (),
         ttl: Length | None = None,
         check: Check | str | Callable[[], object] | None = None,
     ) -> Registration: ...
     def resolve(
-        self, service: Data, *, exact: bool = False, zone: str | None = None, avoid_for: Length | None = None
+        self,
+        service: Data,
+        *,
+        tags: str | Iterable[str] = (),
+        exact: bool = False,
+        zone: str | None = None,
+        avoid_for: Length | None = None,
     ) -> Resolver: ...
     def services(self, prefix: Data = "") -> list[Service]: ...
     def cache(
@@ -319,11 +326,18 @@ class AsyncClient:
         address: str,
         *,
         metadata: Any = None,
+        tags: str | Iterable[str] = (),
         ttl: Length | None = None,
         check: Check | str | Callable[[], object] | None = None,
     ) -> Opening[AsyncRegistration]: ...
     def resolve(
-        self, service: Data, *, exact: bool = False, zone: str | None = None, avoid_for: Length | None = None
+        self,
+        service: Data,
+        *,
+        tags: str | Iterable[str] = (),
+        exact: bool = False,
+        zone: str | None = None,
+        avoid_for: Length | None = None,
     ) -> Opening[AsyncResolver]: ...
     def services(self, prefix: Data = "") -> Coroutine[Any, Any, list[Service]]: ...
     def cache(

@@ -5,7 +5,7 @@ naming package.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from types import TracebackType
 from typing import Any, Literal, Self
 
@@ -16,6 +16,11 @@ from ._modes import Blocking, OnLoop, Opening, Returns
 from ._reopened import Reopened
 from ._rescue import let_go, rescued
 from ._values import CheckFailure, Endpoint, Length, RegistrationState, check_failure, endpoint, endpoints
+
+
+def tag_list(tags: str | Iterable[str]) -> list[str]:
+    """A text is one tag, and not a tag for each of its letters."""
+    return [tags] if isinstance(tags, str) else list(tags)
 
 
 class RegistrationVerbs(Kept):
@@ -45,7 +50,7 @@ class RegistrationVerbs(Kept):
 
     @property
     def failure(self) -> CheckFailure | None:
-        """Why the check fails: a `CheckFailure`. None while the address counts as healthy."""
+        """Why the check fails, or the reason of its maintenance: a `CheckFailure`. None while the address is healthy."""
         return check_failure(self._native.failure)
 
     def changed(self, seen: RegistrationState) -> Returns[RegistrationState]:

@@ -277,13 +277,19 @@ class Endpoint(NamedTuple):
     metadata: Any = None
     """Any JSON value."""
 
+    @property
+    def tags(self) -> list[str]:
+        """The texts in the metadata's list "tags"."""
+        tags = self.metadata.get("tags") if isinstance(self.metadata, dict) else None
+        return [tag for tag in tags if isinstance(tag, str)] if isinstance(tags, list) else []
+
 
 class RegistrationState(NamedTuple):
     """Whether an address is registered."""
 
     name: str
-    """"registered"; "failing" (its check fails); "lost" (the client is registering it again); "removed" (another client
-    deleted its key); or "withdrawn".
+    """"registered"; "failing" (its check fails, or it is in maintenance); "lost" (the client is registering it again);
+    "removed" (another client deleted its key); or "withdrawn".
     """
     revision: int | None
     """The revision of the registration."""

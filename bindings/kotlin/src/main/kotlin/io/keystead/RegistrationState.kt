@@ -27,10 +27,10 @@ public sealed interface RegistrationState {
         override fun toString(): String = "Lost(cause=$cause)"
     }
 
-    /** Its check fails, and [Registration.failure] says why. It returns when the check passes. */
+    /** Its check fails or it is in maintenance, and [Registration.failure] says why. It returns when neither is the case. */
     public data object Failing : Lost(Loss.REVOKED)
 
-    /** Another client deleted its key. That may be intended, so it is not registered again unless its session is lost. */
+    /** Another client deleted its key. That may be intended, so it is not registered again, not even after an outage. */
     public data object Removed : Lost(Loss.REVOKED)
 
     /** It was withdrawn, or the client was closed. */

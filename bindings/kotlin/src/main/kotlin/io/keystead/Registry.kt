@@ -18,6 +18,12 @@ import kotlin.time.toKotlinDuration
 
 /** Where a service can be reached. [metadata] is JSON, from which [Resolver.pick] reads the fields `weight` and `zone`. */
 public data class Endpoint @JvmOverloads constructor(val address: String, val metadata: String = "null") {
+    /** The same endpoint with these tags too, in the metadata's array `tags`. Callers choose by them with [ResolveOptions.tags]. */
+    public fun withTags(vararg tags: String): Endpoint = write(Request("Registry.withTags")).texts(tags.asList()).now { Endpoint.read(this) }
+
+    /** The strings in the metadata's array `tags`. */
+    public fun tags(): List<String> = write(Request("Registry.tags")).now { list { text() } }
+
     internal fun write(request: Request) = request.text(address).text(metadata)
 
     internal companion object {
@@ -85,6 +91,9 @@ public class ResolveOptions internal constructor() {
     /** Leaves out the services below this one, such as `api/admin` for `api`. */
     public var exact: Boolean = false
 
+    /** The resolver has only the endpoints that have all of these [tags][Endpoint.withTags]. */
+    public var tags: List<String> = emptyList()
+
     /** [Resolver.pick] prefers the endpoints whose metadata has this `zone`, while one of them is usable. */
     public var zone: String? = null
 
@@ -96,7 +105,7 @@ public class ResolveOptions internal constructor() {
         avoidFor = duration.toKotlinDuration()
     }
 
-    internal fun write(request: Request) = request.flag(exact).optional(zone) { text(it) }.optional(avoidFor) { duration(it) }
+    internal fun write(request: Request) = request.flag(exact).optional(zone) { text(it) }.optional(avoidFor) { duration(it) }.texts(tags)
 }
 
 /** How a resolver chooses an endpoint. */

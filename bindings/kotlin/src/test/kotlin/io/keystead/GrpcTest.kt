@@ -94,6 +94,16 @@ class GrpcTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun a_target_with_a_tag_reaches_only_its_servers() = scenario {
+        Backend("a").register()
+        val untagged = other.services("services/").single().healthy.single().endpoint
+        val channel = channel("keystead:///services/api?tag=new%20one")
+        assertEquals(Status.Code.UNAVAILABLE, channel.refusal().code)
+        other.register("services/api", untagged.withTags("new one"), LONG).closing()
+        assertEquals("a", channel.ask(CallOptions.DEFAULT.withWaitForReady()))
+    }
+
+    @Test
     fun a_channel_that_ends_closes_its_resolver() = scenario {
         Backend("a").register()
         client.get("k")

@@ -210,6 +210,17 @@ class RegistryTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun a_resolver_with_tags_has_only_their_endpoints() = scenario {
+        val primary = Endpoint("a:1", """{"zone":"a"}""").withTags("primary", "v2")
+        assertEquals(listOf("primary", "v2"), primary.tags())
+        for (each in listOf(primary, Endpoint("b:1").withTags("v2"))) client.register("db", each, LONG).closing()
+        assertEquals(2, client.resolve("db") { tags = listOf("v2") }.closing().endpoints.value.size)
+        assertEquals(listOf(primary), client.resolve("db") { tags = listOf("v2", "primary") }.closing().endpoints.value)
+        failure(ErrorKind.INVALID_ARGUMENT) { client.resolve("db") { tags = listOf("") } }
+        failure(ErrorKind.INVALID_ARGUMENT) { Endpoint("a:1", "7").withTags("v2") }
+    }
+
+    @Test
     fun a_pick_follows_reports_weights_and_zones() = scenario {
         val metadata = mapOf("near" to """{"zone":"a"}""", "far" to """{"weight":2}""", "spare" to """{"weight":0}""")
         for ((address, json) in metadata) client.register("svc", Endpoint(address, json), LONG).closing()

@@ -18,7 +18,8 @@ import java.net.InetSocketAddress
 import java.net.UnknownHostException
 
 /** Gives one gRPC channel the healthy endpoints of a service, whenever they change. */
-internal class RegistryNameResolver(private val client: Client, private val service: String) : NameResolver() {
+internal class RegistryNameResolver(private val client: Client, private val service: String, private val tags: List<String>) :
+    NameResolver() {
     /** Has an element if the endpoints have changed or gRPC has asked again. gRPC does that with a backoff after each error. */
     private val due = Channel<Unit>(Channel.CONFLATED)
     private var job: Job? = null
@@ -32,7 +33,10 @@ internal class RegistryNameResolver(private val client: Client, private val serv
         job = Callbacks.launch {
             while (true) {
                 try {
-                    client.resolve(service) { exact = true }.use { follow(it, listener) }
+                    client.resolve(service) {
+                        exact = true
+                        tags = this@RegistryNameResolver.tags
+                    }.use { follow(it, listener) }
                 } catch (failure: KeysteadException) {
                     listener.onError(unavailable("cannot be resolved: ${failure.message}").withCause(failure))
                     due.receive()

@@ -4,6 +4,7 @@ import io.grpc.NameResolver
 import io.grpc.NameResolverProvider
 import io.keystead.Client
 import java.net.URI
+import java.net.URLDecoder
 
 /**
  * Lets grpc-java find a service's servers in the registry, by a target such as `keystead:///services/api`. The program must depend on gRPC
@@ -15,6 +16,7 @@ import java.net.URI
  * ```
  *
  * The last part of the service's name, here `api`, is the channel's authority, which TLS expects in the servers' certificates.
+ * With a query such as `?tag=primary&tag=v2`, the channel has only the servers with all of these tags.
  *
  * @param scheme tells the providers of several clusters apart
  */
@@ -34,7 +36,8 @@ public class RegistryNameResolverProvider @JvmOverloads constructor(private val 
         require(target.authority == null && service.isNotEmpty() && !service.endsWith("/")) {
             "the target $target must have the form $scheme:///SERVICE, with three slashes"
         }
-        return RegistryNameResolver(client, service)
+        val tags = target.rawQuery.orEmpty().split('&').filter { it.startsWith(TAG) }
+        return RegistryNameResolver(client, service, tags.map { URLDecoder.decode(it.removePrefix(TAG), "UTF-8") })
     }
 
     override fun getDefaultScheme(): String = scheme
@@ -46,3 +49,4 @@ public class RegistryNameResolverProvider @JvmOverloads constructor(private val 
 }
 
 private const val SCHEME = "keystead"
+private const val TAG = "tag="
