@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
+use crate::lock::queue_entry::is_transient;
 use crate::watch::Watch;
 use crate::watch::notice::Notice;
 use crate::watch::watcher::Watcher;
@@ -11,6 +12,8 @@ use crate::watch::watcher::Watcher;
 pub(super) struct LazyWatch {
     keys: KeyRange,
     watcher: Option<Watcher>,
+    /// Where a watch should have started whose creation was dropped or interrupted.
+    missed_from: Option<i64>,
 }
 
 impl LazyWatch {
@@ -19,10 +22,13 @@ impl LazyWatch {
         LazyWatch {
             keys,
             watcher: None,
+            missed_from: None,
         }
     }
 
-    /// Waits for the next notice. If there is no watch, it creates one at `start_revision`. The future may be dropped.
+    /// Waits for the next notice. If there is no watch, it creates one at `start_revision`, or where an attempt that
+    /// did not finish would have started. A read cannot replace those events: a mark may have come and gone. The future
+    /// may be dropped.
     ///
     /// # Errors
     /// The watch could not be created, or has ended.
@@ -34,11 +40,17 @@ impl LazyWatch {
         let watcher = match &self.watcher {
             Some(watcher) => watcher,
             None => {
+                let start_revision = start_revision.min(self.missed_from.unwrap_or(i64::MAX));
+                self.missed_from = Some(start_revision);
                 let watch = Watch {
                     start_revision,
                     ..Watch::new(self.keys.clone())
                 };
-                self.watcher.insert(client.watch(watch).await?)
+                let created = client.watch(watch).await;
+                if !created.as_ref().is_err_and(is_transient) {
+                    self.missed_from = None;
+                }
+                self.watcher.insert(created?)
             }
         };
         let notice = watcher.next().await;
@@ -49,6 +61,6 @@ impl LazyWatch {
     }
 
     pub(super) fn stop(&mut self) {
-        self.watcher = None;
+        (self.watcher, self.missed_from) = (None, None);
     }
 }
