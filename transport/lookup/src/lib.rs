@@ -5,6 +5,7 @@
 //! that awaits them.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::Instant;
 
 use futures::future::{BoxFuture, FutureExt as _};
 use hickory_resolver::TokioResolver;
@@ -14,7 +15,7 @@ use hickory_resolver::config::{
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
-use hickory_resolver::proto::rr::RData;
+use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use hickory_resolver::system_conf::read_system_conf;
 
 /// Where the machine lists its name servers, for error texts.
@@ -29,6 +30,15 @@ pub struct Dns {
     resolver: TokioResolver,
     /// The first name server, for error texts.
     server: String,
+}
+
+/// The addresses of a host.
+#[derive(Debug)]
+pub struct Addresses {
+    /// Those of IPv4 and of IPv6. Empty if the name servers say that the host has none.
+    pub all: Vec<IpAddr>,
+    /// When the shortest TTL ends.
+    pub valid_until: Instant,
 }
 
 impl Dns {
@@ -116,6 +126,36 @@ impl Dns {
         let first = addresses().find(|it| it.is_ipv4()).or(addresses().next());
         let ip = first.ok_or_else(|| format!("lookup {host}{}: {NO_SUCH_HOST}", self.server))?;
         Ok(SocketAddr::new(ip, port))
+    }
+
+    /// Returns all addresses of a host, from the hosts file or else from DNS.
+    ///
+    /// # Errors
+    /// The lookup failed, so the host may have addresses or not.
+    pub fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Result<Addresses, String>> {
+        self.look_up_addresses(host).boxed()
+    }
+
+    async fn look_up_addresses(&self, host: &str) -> Result<Addresses, String> {
+        let name = Name::from_ascii(host).map_err(|error| format!("lookup {host}: {error}"))?;
+        let look_up = |kind| self.resolver.lookup(name.clone(), kind);
+        let (ipv4, ipv6) = futures::join!(look_up(RecordType::A), look_up(RecordType::AAAA));
+        // Some name servers fail every query for IPv6 addresses.
+        let ipv6 = (ipv6.is_ok() || ipv4.is_err()).then_some(ipv6);
+        let mut answers = Vec::new();
+        for answer in [ipv4].into_iter().chain(ipv6) {
+            match answer {
+                Ok(answer) => answers.push(answer),
+                Err(error) if error_text(&error) == NO_SUCH_HOST => {}
+                Err(error) => return Err(self.failed(host, &error)),
+            }
+        }
+        let records = answers.iter().flat_map(|it| it.answers());
+        let valid_until = answers.iter().map(|it| it.valid_until()).min();
+        Ok(Addresses {
+            all: records.filter_map(|it| it.data.ip_addr()).collect(),
+            valid_until: valid_until.unwrap_or_else(Instant::now),
+        })
     }
 
     /// Returns all names of an address, from the hosts file or else from DNS. Each ends with a dot.
