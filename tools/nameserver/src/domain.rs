@@ -14,12 +14,10 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use hickory_server::proto::rr::Name;
+use keystead_location::{BadName, MAX_NAME_BYTES, check_label, check_name};
 
 /// The label below which every IP address has a name.
 const ADDRESSES: &str = "addr";
-/// DNS's limits for a label, and for a name without its final dot.
-const MAX_LABEL_BYTES: usize = 63;
-const MAX_NAME_BYTES: usize = 253;
 /// The most that the name of an address adds to the domain.
 const ADDRESS_NAME_BYTES: usize = "ffff-ffff-ffff-ffff-ffff-ffff-ffff-ffff.addr.".len();
 
@@ -30,30 +28,6 @@ pub struct Domain {
     text: String,
     name: Name,
     addresses: Name,
-}
-
-/// Why DNS cannot spell a name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum BadName {
-    /// The name or one of its labels is empty.
-    #[error("the name or a part of it is empty")]
-    Empty,
-    /// A label has a character that host names cannot have.
-    #[error("{0:?} is not an ASCII letter, a digit, - or _")]
-    Character(char),
-    /// A label begins with `-` or `_`.
-    #[error("a part of the name begins with {0:?}, not with a letter or a digit")]
-    Beginning(char),
-    /// A label is too long.
-    #[error("a part of the name is longer than {MAX_LABEL_BYTES} characters")]
-    LongLabel,
-    /// The name has more than this number of characters.
-    #[error("the name is longer than {0} characters")]
-    LongName(usize),
-    /// The name stands for an IP address.
-    #[error("the name is reserved for an IP address")]
-    Reserved,
 }
 
 /// What the name in a query stands for.
@@ -160,36 +134,10 @@ pub(crate) fn has_addresses_below(path: &str) -> bool {
     path.strip_suffix('.') == Some(ADDRESSES)
 }
 
-/// Checks a host name without its final dot.
-pub(crate) fn check_host_name(name: &str) -> Result<(), BadName> {
-    check_name(name, MAX_NAME_BYTES)
-}
-
 /// The absolute form of a name that was checked.
 pub(crate) fn absolute(name: &str) -> Name {
     let labels = name.split_terminator('.').map(str::as_bytes);
     Name::from_labels(labels).expect("the name was checked")
-}
-
-fn check_name(name: &str, limit_bytes: usize) -> Result<(), BadName> {
-    name.split('.').try_for_each(check_label)?;
-    if name.len() > limit_bytes {
-        return Err(BadName::LongName(limit_bytes));
-    }
-    Ok(())
-}
-
-fn check_label(label: &str) -> Result<(), BadName> {
-    let is_foreign = |it: &char| !it.is_ascii_alphanumeric() && !matches!(it, '-' | '_');
-    if let Some(character) = label.chars().find(is_foreign) {
-        return Err(BadName::Character(character));
-    }
-    match label.chars().next() {
-        None => Err(BadName::Empty),
-        Some(first @ ('-' | '_')) => Err(BadName::Beginning(first)),
-        Some(_) if label.len() > MAX_LABEL_BYTES => Err(BadName::LongLabel),
-        Some(_) => Ok(()),
-    }
 }
 
 /// Adds a label of a query to a path. On the wire a label may hold any bytes, even dots.

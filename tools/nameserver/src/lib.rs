@@ -17,6 +17,7 @@ mod metrics;
 mod nameserver;
 mod registry;
 
-pub use domain::{BadName, Domain};
+pub use domain::Domain;
 pub use error::Error;
+pub use keystead_location::BadName;
 pub use nameserver::{Nameserver, Options};

@@ -6,9 +6,10 @@ use std::net::IpAddr;
 use hickory_server::proto::op::ResponseCode;
 use hickory_server::proto::rr::rdata::{CNAME, NS, SOA, SRV};
 use hickory_server::proto::rr::{Name, RData, Record, RecordType};
+use keystead_location::{Host, MAX_NAME_BYTES, check_name};
 
-use crate::domain::{Domain, Subject, absolute, check_host_name, has_addresses_below};
-use crate::registry::{Catalog, Host, Service};
+use crate::domain::{Domain, Subject, absolute, has_addresses_below};
+use crate::registry::{Catalog, Service};
 
 /// How many aliases inside the domain one answer follows. The client may follow further ones itself.
 const MAX_ALIASES: usize = 8;
@@ -214,5 +215,5 @@ fn rotated<T>(items: &[T], limit: usize, data: impl Fn(&T) -> RData) -> Vec<RDat
 fn machine_name() -> Name {
     let system = rustix::system::uname();
     let name = system.nodename().to_string_lossy();
-    absolute(check_host_name(&name).map_or("localhost", |()| &name))
+    absolute(check_name(&name, MAX_NAME_BYTES).map_or("localhost", |()| &name))
 }

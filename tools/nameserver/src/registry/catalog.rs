@@ -6,10 +6,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_location::Host;
 use parking_lot::RwLock;
 
 use super::instance::Instance;
-use super::location::Host;
 use super::service::Service;
 
 pub(crate) type SharedCatalog = Arc<RwLock<Catalog>>;

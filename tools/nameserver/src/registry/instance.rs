@@ -1,8 +1,7 @@
 //! What the nameserver keeps of one key of the registry. It shares no memory with the message that brought the key.
 
 use keystead_client::Endpoint;
-
-use super::location::{BadAddress, Location};
+use keystead_location::{BadAddress, Location};
 
 /// One registration of an endpoint.
 #[derive(Debug)]

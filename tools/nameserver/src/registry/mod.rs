@@ -5,13 +5,11 @@
 
 mod catalog;
 mod instance;
-mod location;
 mod registrations;
 mod service;
 mod updater;
 
 pub(crate) use catalog::{Catalog, Freshness, SharedCatalog};
 pub(crate) use instance::Instance;
-pub(crate) use location::Host;
 pub(crate) use service::Service;
 pub(crate) use updater::CatalogUpdater;

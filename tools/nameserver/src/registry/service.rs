@@ -4,9 +4,10 @@ use std::cmp::Reverse;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
+use keystead_location::{BadName, Host};
+
 use super::instance::Instance;
-use super::location::Host;
-use crate::domain::{BadName, Domain};
+use crate::domain::Domain;
 
 /// The SRV weight of an endpoint with weight 1. HAProxy divides by 256, and so gets the registered weights back.
 const SRV_WEIGHT_UNIT: f64 = 256.0;

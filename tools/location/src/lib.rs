@@ -1,21 +1,28 @@
 //! Finds the host and the port in an endpoint's address, which may be any text. It looks up no name.
 
+mod name;
+
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-use crate::domain::{BadName, check_host_name};
+pub use name::{BadName, MAX_NAME_BYTES, check_label, check_name};
 
 /// Where an endpoint listens.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Location {
+pub struct Location {
+    /// The host.
     pub host: Host,
+    /// The port of the address, or else the usual one of HTTP or WebSocket if it is such a URL.
     pub port: Option<u16>,
+    /// Whether the address is a URL of HTTPS.
     pub is_https: bool,
 }
 
+/// A host that others can reach.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Host {
+pub enum Host {
+    /// An IP address.
     Ip(IpAddr),
     /// A checked name in lower case. It has a final dot only if the address had one.
     Name(Box<str>),
@@ -23,15 +30,20 @@ pub(crate) enum Host {
 
 /// Why an address names no host that others can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadAddress {
+pub enum BadAddress {
+    /// It begins with `unix:` or `unix-abstract:`.
     #[error("the address names a Unix socket")]
     UnixSocket,
+    /// The host is empty, or stands for every interface.
     #[error("the address names no particular host")]
     NoHost,
+    /// The port is out of range, or a word.
     #[error("the port is not a number from 1 to 65535")]
     Port,
+    /// The host has only digits and dots, or brackets.
     #[error("the host is not a valid IP address")]
     Ip,
+    /// DNS cannot spell the host.
     #[error("the host is not a valid name: {0}")]
     Name(BadName),
 }
@@ -100,7 +112,8 @@ fn parse_host(host: &str) -> Result<Host, BadAddress> {
     if in_brackets.is_some() || host.bytes().all(|it| it == b'.' || it.is_ascii_digit()) {
         return Err(BadAddress::Ip);
     }
-    check_host_name(host.strip_suffix('.').unwrap_or(host)).map_err(BadAddress::Name)?;
+    let name = host.strip_suffix('.').unwrap_or(host);
+    check_name(name, MAX_NAME_BYTES).map_err(BadAddress::Name)?;
     Ok(Host::Name(host.into()))
 }
 
