@@ -1,7 +1,8 @@
 //! `dns`: runs a nameserver for the service registry until it is stopped.
 
 use std::ffi::OsString;
-use std::net::SocketAddr;
+use std::net::{AddrParseError, IpAddr, SocketAddr};
+use std::num::NonZeroU16;
 use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
@@ -31,6 +32,15 @@ pub struct Dns {
     /// How long clients may keep an answer, in whole seconds
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0s")]
     ttl: Duration,
+    /// The most addresses in an A or AAAA answer. 1 spreads the calls of clients that sort addresses, as glibc does
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
+    max_addresses: Option<u16>,
+    /// The name servers to ask for endpoints that have host names [default: those of this machine]
+    #[arg(long, value_name = "IP[:PORT]", value_parser = upstream, value_delimiter = ',')]
+    upstream: Vec<SocketAddr>,
+    /// Look up no host names: answer with an alias alone
+    #[arg(long, conflicts_with = "upstream")]
+    no_lookups: bool,
     /// The IP address and port for /targets (Prometheus's discovery), /metrics, /health and /problems
     #[arg(long, value_name = "ADDRESS")]
     http: Option<SocketAddr>,
@@ -42,6 +52,8 @@ impl Dns {
         options.listen = self.listen;
         options.http = self.http;
         options.ttl = self.ttl;
+        options.max_addresses = self.max_addresses.and_then(NonZeroU16::new);
+        options.upstreams = (!self.no_lookups).then_some(self.upstream);
         let mut signals = StopSignals::listen()?;
         let nameserver = Nameserver::bind(options).await?;
         service_log::start("keystead_nameserver")?;
@@ -50,6 +62,11 @@ impl Dns {
             () = signals.next() => Ok(()),
         }
     }
+}
+
+fn upstream(text: &str) -> Result<SocketAddr, AddrParseError> {
+    let with_usual_port = text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, 53));
+    with_usual_port.or_else(|_| text.parse())
 }
 
 impl From<Error> for CommandError {

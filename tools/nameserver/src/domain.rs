@@ -3,6 +3,7 @@
 //! ```text
 //!   api.shop.keystead          the service shop/api      path "shop.api."
 //!   _api._tcp.shop.keystead    its SRV records           the same path
+//!   v2.api.shop.keystead       shop/api/v2, or else the endpoints of shop/api with the tag v2
 //!   10-0-0-1.addr.keystead     the address 10.0.0.1, as the target of an SRV record
 //! ```
 //!
@@ -37,7 +38,7 @@ pub(crate) enum Subject {
     Foreign,
     /// The domain itself.
     Apex,
-    /// The service with this path.
+    /// The service or the tag with this path.
     Service(String),
     /// `_name._tcp`: the SRV records of the service with this path.
     Srv(String),
@@ -72,6 +73,11 @@ impl fmt::Display for Domain {
 impl Domain {
     pub(crate) fn name(&self) -> &Name {
         &self.name
+    }
+
+    /// Whether a checked host name lies in the domain.
+    pub(crate) fn contains(&self, host_name: &str) -> bool {
+        self.name.zone_of(&absolute(host_name))
     }
 
     /// The path of a service. Its slashes nest from the left, and its dots from the right, as in any host name.
@@ -127,6 +133,12 @@ impl Domain {
             None => Subject::Service(path),
         }
     }
+}
+
+/// The path of the parent, and the last label.
+pub(crate) fn split_path(path: &str) -> (&str, &str) {
+    let path = path.trim_end_matches('.');
+    path.split_at(path.rfind('.').map_or(0, |dot| dot + 1))
 }
 
 /// Whether the names of addresses lie directly below `path`.

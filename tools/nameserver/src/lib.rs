@@ -3,11 +3,12 @@
 //!
 //! ```text
 //!   cluster ──watch──► registry::follow ──► Registrations ──changed services──► Catalog ◄── dns: UDP, TCP
-//!                                           every key                                   ◄── http: targets, health
+//!                                           every key                             ▲     ◄── http: targets, health
+//!   other name servers ──► registry::lookups ──addresses of host names────────────┘
 //! ```
 //!
-//! No request waits for the cluster: all are answered from the catalog, which keeps its content while the cluster is
-//! down.
+//! No request waits for the cluster or for another name server: all are answered from the catalog, which keeps its
+//! content while they are down.
 
 mod dns;
 mod domain;

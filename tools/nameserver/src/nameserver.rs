@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::domain::Domain;
 use crate::error::{Error, MAX_TTL_SECS};
 use crate::http;
 use crate::metrics::Metrics;
-use crate::registry::{Catalog, CatalogUpdater};
+use crate::registry::{Catalog, CatalogUpdater, Lookups};
 
 /// How many ports the system may choose. One that is free for TCP is rarely taken for UDP.
 const PORT_ATTEMPTS: usize = 8;
@@ -34,6 +35,8 @@ pub struct Nameserver {
     prefix: Vec<u8>,
     domain: Domain,
     ttl_secs: u32,
+    max_addresses: Option<NonZeroU16>,
+    upstreams: Option<Vec<SocketAddr>>,
     address: SocketAddr,
     udp: UdpSocket,
     tcp: TcpListener,
@@ -54,10 +57,15 @@ pub struct Options {
     pub http: Option<SocketAddr>,
     /// How long clients may keep an answer, also a negative one.
     pub ttl: Duration,
+    /// The most records in an A or AAAA answer.
+    pub max_addresses: Option<NonZeroU16>,
+    /// The name servers to ask for the host names of endpoints. If the list is empty, they are those of the machine.
+    /// With `None`, no name is looked up.
+    pub upstreams: Option<Vec<SocketAddr>>,
 }
 
 impl Options {
-    /// Serves DNS on 127.0.0.1:8600 with a TTL of 0, and no HTTP.
+    /// Serves DNS on 127.0.0.1:8600 with a TTL of 0, and no HTTP. Asks the machine's name servers for host names.
     pub fn new(prefix: impl Into<Vec<u8>>, domain: Domain) -> Options {
         Options {
             prefix: prefix.into(),
@@ -65,6 +73,8 @@ impl Options {
             listen: (Ipv4Addr::LOCALHOST, 8600).into(),
             http: None,
             ttl: Duration::ZERO,
+            max_addresses: None,
+            upstreams: Some(Vec::new()),
         }
     }
 }
@@ -91,6 +101,8 @@ impl Nameserver {
             prefix,
             domain: options.domain,
             ttl_secs,
+            max_addresses: options.max_addresses,
+            upstreams: options.upstreams,
             address,
             udp,
             tcp,
@@ -107,14 +119,20 @@ impl Nameserver {
         let (address, domain) = (self.address, &self.domain);
         let prefix = String::from_utf8_lossy(&self.prefix);
         tracing::info!(%address, %domain, ?prefix, "serving DNS");
-        let catalog = Arc::new(RwLock::new(Catalog::new()));
+        let catalog = Arc::new(RwLock::new(Catalog::new(self.upstreams.is_some())));
         let metrics = Arc::new(Metrics::default());
         let responder = Arc::new(Responder {
-            zone: Zone::new(self.domain.clone(), self.ttl_secs, address.ip()),
+            zone: Zone::new(
+                self.domain.clone(),
+                self.ttl_secs,
+                self.max_addresses,
+                address.ip(),
+            ),
             catalog: catalog.clone(),
             metrics: metrics.clone(),
         });
         let updater = CatalogUpdater::new(self.prefix, self.domain, catalog.clone());
+        let lookups = Lookups::new(self.upstreams.unwrap_or_default(), catalog.clone());
         let http = async {
             let Some((listener, address)) = self.http else {
                 return pending().await;
@@ -126,6 +144,7 @@ impl Nameserver {
             ended = updater.run(client) => ended.map_err(Error::Registry),
             error = udp::serve(self.udp, responder.clone()) => Err(Error::Receive(error)),
             never = tcp::serve(self.tcp, responder) => match never {},
+            never = lookups.run() => match never {},
             never = http => match never {},
         }
     }

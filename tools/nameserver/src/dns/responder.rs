@@ -8,7 +8,7 @@ use hickory_server::proto::rr::rdata::opt::EdnsOption;
 use hickory_server::proto::rr::{DNSClass, RecordType};
 use hickory_server::server::{Request, ResponseInfo};
 
-use super::response::{Response, record_limit, udp_limit_bytes};
+use super::response::{Response, address_room_bytes, record_limit, udp_limit_bytes};
 use super::zone::{Answer, Question, Zone};
 use crate::metrics::Metrics;
 use crate::registry::{Catalog, Freshness, SharedCatalog};
@@ -74,6 +74,7 @@ impl Responder {
             name: query.original().name(),
             kind: query.query_type(),
             limit: record_limit(request),
+            room_bytes: address_room_bytes(request),
         };
         self.zone.answer(catalog, question)
     }

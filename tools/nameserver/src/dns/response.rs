@@ -8,17 +8,24 @@ use hickory_server::proto::serialize::binary::BinEncoder;
 use hickory_server::server::{Request, ResponseInfo};
 use hickory_server::zone_handler::{MessageResponse, MessageResponseBuilder};
 
-use super::zone::Answer;
+use super::zone::{Answer, RECORD_HEADER_BYTES};
 
 /// The largest UDP response, if the client offers that much room. It is the most that HAProxy accepts, which does not
 /// ask again over TCP.
 const MAX_UDP_BYTES: u16 = 8192;
-/// A record's type, class, TTL and length of data.
-const RECORD_HEADER_BYTES: usize = 10;
 /// An A record with a compressed name.
 const SMALLEST_RECORD_BYTES: usize = 2 + RECORD_HEADER_BYTES + 4;
 /// More than the header and the OPT record take together.
 const ENVELOPE_BYTES: usize = 128;
+
+/// The largest response that every client takes, and that every forwarder passes on whole.
+const PLAIN_UDP_BYTES: usize = 512;
+/// The header and the OPT record of such a response, which a forwarder may give a cookie.
+const PLAIN_ENVELOPE_BYTES: usize = 64;
+/// The most room that forwarders offer, whatever their own clients take.
+const FORWARDER_BYTES: u16 = 4096;
+/// BIND refuses an answer with more records of one type.
+const MAX_RESOLVER_RECORDS: usize = 100;
 
 /// What is sent for a request.
 pub(super) struct Response {
@@ -32,9 +39,24 @@ pub(super) fn udp_limit_bytes(request: &Request) -> u16 {
     request.max_payload().min(MAX_UDP_BYTES)
 }
 
-/// A number of records that surely does not fit into the response to this request.
+/// The most records to make for this request. More would surely not fit, or would be refused.
 pub(super) fn record_limit(request: &Request) -> usize {
-    usize::from(limit_bytes(request)) / SMALLEST_RECORD_BYTES
+    let too_many = usize::from(limit_bytes(request)) / SMALLEST_RECORD_BYTES;
+    // Caching resolvers ask for DNSSEC records in every query, and programs do not.
+    if request.edns.as_ref().is_some_and(|it| it.flags().dnssec_ok) {
+        return too_many.min(MAX_RESOLVER_RECORDS);
+    }
+    too_many
+}
+
+/// The room for aliases and addresses. An ordinary query gets a part of a large service, because a truncated response
+/// is lost on many paths. A client that uses TCP or offers more room than a forwarder gets all.
+pub(super) fn address_room_bytes(request: &Request) -> usize {
+    if limit_bytes(request) > FORWARDER_BYTES {
+        return usize::MAX;
+    }
+    // hickory spells the question's name again in the first record.
+    PLAIN_UDP_BYTES.saturating_sub(PLAIN_ENVELOPE_BYTES + 2 * request.queries.as_bytes().len())
 }
 
 fn limit_bytes(request: &Request) -> u16 {

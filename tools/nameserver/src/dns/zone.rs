@@ -1,7 +1,8 @@
 //! The records that answer a question, made from the catalog. It asks no other server.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
+use std::num::NonZeroU16;
 
 use hickory_server::proto::op::ResponseCode;
 use hickory_server::proto::rr::rdata::{CNAME, NS, SOA, SRV};
@@ -9,8 +10,12 @@ use hickory_server::proto::rr::{Name, RData, Record, RecordType};
 use keystead_location::{Host, MAX_NAME_BYTES, check_name};
 
 use crate::domain::{Domain, Subject, absolute, has_addresses_below};
-use crate::registry::{Catalog, Service};
+use crate::registry::{Catalog, Records};
 
+/// A record's type, class, TTL and length of data.
+pub(super) const RECORD_HEADER_BYTES: usize = 10;
+/// A name that the response has spelled before.
+const POINTER_BYTES: usize = 2;
 /// How many aliases inside the domain one answer follows. The client may follow further ones itself.
 const MAX_ALIASES: usize = 8;
 /// The SOA record's times for secondary servers. There are none, because the zone cannot be transferred.
@@ -22,6 +27,7 @@ const EXPIRE_SECS: i32 = 86_400;
 pub(crate) struct Zone {
     domain: Domain,
     ttl_secs: u32,
+    max_addresses: usize,
     /// The name of this server.
     server: Name,
 }
@@ -41,8 +47,10 @@ pub(super) struct Answer {
 pub(super) struct Question<'a> {
     pub name: &'a Name,
     pub kind: RecordType,
-    /// A number of records that surely does not fit into the response. No more are made.
+    /// The most records to make.
     pub limit: usize,
+    /// The room for aliases and addresses. Further addresses are left out, and the response is not truncated.
+    pub room_bytes: usize,
 }
 
 impl Answer {
@@ -56,7 +64,12 @@ impl Answer {
 
 impl Zone {
     /// A zone whose server listens on `address`.
-    pub(crate) fn new(domain: Domain, ttl_secs: u32, address: IpAddr) -> Zone {
+    pub(crate) fn new(
+        domain: Domain,
+        ttl_secs: u32,
+        max_addresses: Option<NonZeroU16>,
+        address: IpAddr,
+    ) -> Zone {
         let server = if address.is_unspecified() {
             machine_name()
         } else {
@@ -65,6 +78,7 @@ impl Zone {
         Zone {
             domain,
             ttl_secs,
+            max_addresses: max_addresses.map_or(usize::MAX, |it| it.get().into()),
             server,
         }
     }
@@ -93,7 +107,7 @@ impl Zone {
             [] => answer.soa = Some(self.record(self.domain.name(), self.soa(catalog))),
             [RData::CNAME(alias)] => self.add_alias(catalog, question, &alias.0, answer),
             _ => {
-                answer.additionals = self.addresses_of_targets(&data);
+                answer.additionals = self.addresses_of_targets(catalog, &data);
                 let records = data.into_iter().map(|it| self.record(question.name, it));
                 answer.records.extend(records);
             }
@@ -106,13 +120,23 @@ impl Zone {
         let aliases = &mut answer.records;
         aliases.push(Record::from_rdata(question.name.clone(), 0, alias));
         let is_last = aliases.len() == MAX_ALIASES || aliases.iter().any(|it| it.name == *target);
-        let subject = self.domain.subject(target);
-        if !is_last && subject != Subject::Foreign && question.kind != RecordType::CNAME {
-            let next = Question {
-                name: target,
-                ..question
-            };
-            self.add(catalog, next, &subject, answer);
+        if is_last || question.kind == RecordType::CNAME {
+            return;
+        }
+        let alias_bytes = POINTER_BYTES + RECORD_HEADER_BYTES + target.len() + 1;
+        let next = Question {
+            name: target,
+            room_bytes: question.room_bytes.saturating_sub(alias_bytes),
+            ..question
+        };
+        match self.domain.subject(target) {
+            Subject::Foreign => {
+                let wanted = looked_up(catalog, target).filter(|it| kind_of(it) == next.kind);
+                let data = self.addresses(&Vec::from_iter(wanted), next);
+                let records = data.into_iter().map(|it| foreign_record(target, it));
+                answer.records.extend(records);
+            }
+            subject => self.add(catalog, next, &subject, answer),
         }
     }
 
@@ -131,18 +155,48 @@ impl Zone {
                 Some(Vec::from_iter(is_wanted.then_some(data)))
             }
             (Subject::Protocol(path), _) => catalog.has_path(path).then(Vec::new),
-            (Subject::Srv(path), SERVICE | ANY) => Some(self.srv(catalog.at(path)?, question)),
-            (Subject::Srv(path), _) => catalog.at(path).map(|_| Vec::new()),
-            (Subject::Service(path), kind) => match catalog.at(path) {
-                Some(service) if kind == SERVICE => Some(self.srv(service, question)),
-                Some(service) => Some(hosts(service, question)),
+            (Subject::Srv(path), SERVICE | ANY) => Some(self.srv(catalog.records(path)?, question)),
+            (Subject::Srv(path), _) => catalog.records(path).map(|_| Vec::new()),
+            (Subject::Service(path), kind) => match catalog.records(path) {
+                Some(records) if kind == SERVICE => Some(self.srv(records, question)),
+                Some(records) => Some(self.hosts(catalog, records, question)),
                 None => (catalog.has_path(path) || has_addresses_below(path)).then(Vec::new),
             },
         }
     }
 
-    fn srv(&self, service: &Service, question: Question) -> Vec<RData> {
-        rotated(&service.targets, question.limit, |target| {
+    /// The addresses of a service. A service that has only host names is an alias of one of them.
+    fn hosts(&self, catalog: &Catalog, records: &Records, question: Question) -> Vec<RData> {
+        use RecordType::{A, AAAA, ANY, CNAME as ALIAS};
+        let kind = match question.kind {
+            A | AAAA | ANY | ALIAS if !records.has_ip() => return alias(catalog, records),
+            ANY if records.ipv4.is_empty() => AAAA,
+            A | ANY => A,
+            AAAA => AAAA,
+            _ => return Vec::new(),
+        };
+        match kind {
+            A if records.host_names.is_empty() => self.addresses(&records.ipv4, question),
+            AAAA if records.host_names.is_empty() => self.addresses(&records.ipv6, question),
+            _ => self.addresses(&with_looked_up(catalog, records, kind), question),
+        }
+    }
+
+    /// As many of these addresses as the answer may have. They are all of one family.
+    fn addresses<T: Copy + Into<IpAddr>>(&self, all: &[T], question: Question) -> Vec<RData> {
+        let data_bytes = match all.first().map(|&it| it.into()) {
+            Some(IpAddr::V6(_)) => 16,
+            _ => 4,
+        };
+        // hickory needs room for the whole name, before it replaces that by a pointer.
+        let room_bytes = question.room_bytes.saturating_sub(question.name.len() + 1);
+        let fitting = room_bytes / (POINTER_BYTES + RECORD_HEADER_BYTES + data_bytes);
+        let limit = question.limit.min(self.max_addresses).min(fitting.max(1));
+        rotated(all, limit, |&it| RData::from(Into::<IpAddr>::into(it)))
+    }
+
+    fn srv(&self, records: &Records, question: Question) -> Vec<RData> {
+        rotated(&records.targets, question.limit, |target| {
             let name = match &target.host {
                 Host::Ip(address) => self.domain.name_of(*address),
                 Host::Name(name) => absolute(name),
@@ -151,22 +205,28 @@ impl Zone {
         })
     }
 
-    /// The address records of those targets that stand for an address, each once.
-    fn addresses_of_targets(&self, data: &[RData]) -> Vec<Record> {
-        let mut seen = HashSet::new();
-        let address_record = |data: &RData| {
-            let target = match data {
-                RData::SRV(srv) => &srv.target,
-                RData::NS(server) => &server.0,
-                _ => return None,
-            };
-            let Subject::Address(address) = self.domain.subject(target) else {
-                return None;
-            };
-            let is_new = seen.insert(address);
-            is_new.then(|| self.record(target, address.into()))
-        };
-        data.iter().filter_map(address_record).collect()
+    /// The address records of the targets, as far as they are known, each once.
+    fn addresses_of_targets(&self, catalog: &Catalog, data: &[RData]) -> Vec<Record> {
+        let targets = data.iter().filter_map(|data| match data {
+            RData::SRV(srv) => Some(&srv.target),
+            RData::NS(server) => Some(&server.0),
+            _ => None,
+        });
+        let (mut addresses, mut hosts) = (HashSet::new(), HashSet::new());
+        let mut records = Vec::new();
+        for target in targets {
+            match self.domain.subject(target) {
+                Subject::Address(address) if addresses.insert(address) => {
+                    records.push(self.record(target, address.into()));
+                }
+                Subject::Foreign if hosts.insert(target) => {
+                    let found = looked_up(catalog, target);
+                    records.extend(found.map(|it| foreign_record(target, it.into())));
+                }
+                _ => {}
+            }
+        }
+        records
     }
 
     fn soa(&self, catalog: &Catalog) -> RData {
@@ -188,22 +248,43 @@ impl Zone {
     }
 }
 
-/// The addresses of a service. A service that has only host names is an alias of one of them.
-fn hosts(service: &Service, question: Question) -> Vec<RData> {
-    use RecordType::{A, AAAA, ANY, CNAME as ALIAS};
-    let ipv4 = || rotated(&service.ipv4, question.limit, |&it| it.into());
-    let ipv6 = || rotated(&service.ipv6, question.limit, |&it| it.into());
-    match question.kind {
-        A | AAAA | ANY | ALIAS if service.ipv4.is_empty() && service.ipv6.is_empty() => {
-            rotated(&service.host_names, 1, |it| {
-                RData::CNAME(CNAME(absolute(it)))
-            })
-        }
-        ANY if service.ipv4.is_empty() => ipv6(),
-        A | ANY => ipv4(),
-        AAAA => ipv6(),
-        _ => Vec::new(),
+/// An alias of one of the host names, if possible of one that resolves.
+fn alias(catalog: &Catalog, records: &Records) -> Vec<RData> {
+    let mut names = Vec::from_iter(records.host_names.iter().map(|it| &**it));
+    let resolves = |name: &&str| {
+        catalog
+            .hosts
+            .addresses(name)
+            .is_none_or(|it| !it.is_empty())
+    };
+    if names.iter().any(resolves) {
+        names.retain(resolves);
     }
+    rotated(&names, 1, |it| RData::CNAME(CNAME(absolute(it))))
+}
+
+/// The registered addresses of one kind, and those of the host names beside them.
+fn with_looked_up(catalog: &Catalog, records: &Records, kind: RecordType) -> Vec<IpAddr> {
+    let ipv4 = records.ipv4.iter().map(|&it| IpAddr::V4(it));
+    let ipv6 = records.ipv6.iter().map(|&it| IpAddr::V6(it));
+    let names = records.host_names.iter();
+    let found = names.filter_map(|it| catalog.hosts.addresses(it)).flatten();
+    let all = ipv4.chain(ipv6).chain(found.copied());
+    Vec::from_iter(BTreeSet::from_iter(all.filter(|it| kind_of(it) == kind)))
+}
+
+fn looked_up(catalog: &Catalog, host: &Name) -> impl Iterator<Item = IpAddr> {
+    let found = catalog.hosts.addresses(&host.to_ascii());
+    found.into_iter().flatten().copied()
+}
+
+/// No cache may keep it, because it may be near the end of its own TTL.
+fn foreign_record(name: &Name, data: RData) -> Record {
+    Record::from_rdata(name.clone(), 0, data)
+}
+
+fn kind_of(address: &IpAddr) -> RecordType {
+    RData::from(*address).record_type()
 }
 
 /// Up to `limit` items from a random one on, because most clients use the first record.

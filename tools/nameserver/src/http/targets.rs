@@ -75,6 +75,14 @@ fn group(service: &str, instance: &Instance) -> Option<Value> {
     labels.insert("__meta_keystead_service".into(), service.into());
     labels.insert("__meta_keystead_address".into(), (*instance.address).into());
     labels.insert("__meta_keystead_health".into(), health.into());
+    if !instance.tags.is_empty() {
+        // With a comma at each end, a pattern matches a tag in any position, as with Consul's label.
+        let tags = format!(",{},", instance.tags.join(","));
+        labels.insert("__meta_keystead_tags".into(), tags.into());
+    }
+    if instance.is_in_maintenance {
+        labels.insert("__meta_keystead_maintenance".into(), "true".into());
+    }
     if location.is_https {
         labels.insert("__scheme__".into(), "https".into());
     }

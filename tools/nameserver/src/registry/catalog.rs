@@ -6,11 +6,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_location::Host;
 use parking_lot::RwLock;
 
+use super::hosts::Hosts;
 use super::instance::Instance;
+use super::records::Records;
 use super::service::Service;
+use crate::domain::split_path;
 
 pub(crate) type SharedCatalog = Arc<RwLock<Catalog>>;
 
@@ -19,6 +21,9 @@ pub(crate) struct Catalog {
     pub freshness: Freshness,
     /// The revision of the last change or of the last complete read.
     pub revision: i64,
+    /// The host names outside the domain. It stays empty unless `looks_up_hosts`.
+    pub hosts: Hosts,
+    looks_up_hosts: bool,
     services: BTreeMap<Arc<str>, Arc<Service>>,
     /// The services that lead to each path. More than one is a collision.
     paths: BTreeMap<String, Vec<Arc<Service>>>,
@@ -39,7 +44,7 @@ pub(crate) enum Freshness {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Problem {
     pub service: Arc<str>,
-    /// `None` if the whole service is missing.
+    /// `None` if the whole service is missing, or one of its tags.
     pub address: Option<String>,
     pub reason: String,
 }
@@ -59,18 +64,29 @@ impl Freshness {
 }
 
 impl Catalog {
-    pub(crate) fn new() -> Catalog {
+    pub(crate) fn new(looks_up_hosts: bool) -> Catalog {
         Catalog {
             freshness: Freshness::Loading(Instant::now()),
             revision: 0,
+            hosts: Hosts::default(),
+            looks_up_hosts,
             services: BTreeMap::new(),
             paths: BTreeMap::new(),
             problems: BTreeMap::new(),
         }
     }
 
+    /// The records of the service at `path`. If there is no such service, its last label may be a tag.
+    pub(crate) fn records(&self, path: &str) -> Option<&Records> {
+        if self.paths.contains_key(path) {
+            return self.at(path).map(|it| &it.records);
+        }
+        let (parent, tag) = split_path(path);
+        self.at(parent)?.tagged.get(tag)
+    }
+
     /// The service that DNS serves at `path`. Of several, it is the one with the plain name, or none.
-    pub(crate) fn at(&self, path: &str) -> Option<&Service> {
+    fn at(&self, path: &str) -> Option<&Service> {
         match self.paths.get(path)?.as_slice() {
             [only] => Some(only),
             several => several
@@ -92,19 +108,38 @@ impl Catalog {
         self.services.values()
     }
 
-    pub(crate) fn problems(&self) -> impl Iterator<Item = &Problem> {
-        self.problems.values().flatten()
+    pub(crate) fn problems(&self) -> impl Iterator<Item = Problem> {
+        let with_hosts = self.services().filter(|it| !it.foreign_hosts.is_empty());
+        let of_hosts = with_hosts.flat_map(move |service| {
+            service.instances.iter().filter_map(move |instance| {
+                Some(Problem {
+                    reason: self.hosts.problem(instance.host_name()?)?.to_owned(),
+                    service: service.name.clone(),
+                    address: Some(instance.address.to_string()),
+                })
+            })
+        });
+        self.problems.values().flatten().cloned().chain(of_hosts)
     }
 
     /// Replaces a service, or removes it if it has no instances. Returns the problems that are new.
     pub(super) fn update(&mut self, service: Service) -> Vec<Problem> {
         let service = Arc::new(service);
         let exists = !service.instances.is_empty();
-        if exists {
-            self.services.insert(service.name.clone(), service.clone());
+        let before = if exists {
+            self.services.insert(service.name.clone(), service.clone())
         } else {
-            self.services.remove(&service.name);
             self.problems.remove(&service.name);
+            self.services.remove(&service.name)
+        };
+        if self.looks_up_hosts {
+            // Added first, so that a name that stays keeps its addresses.
+            let old = before.iter().flat_map(|it| &it.foreign_hosts);
+            service
+                .foreign_hosts
+                .iter()
+                .for_each(|it| self.hosts.add(it));
+            old.for_each(|it| self.hosts.remove(it));
         }
         let mut affected = Vec::from_iter(exists.then(|| service.clone()));
         if let Ok(path) = &service.path {
@@ -114,15 +149,20 @@ impl Catalog {
             if !affected.is_empty() {
                 self.paths.insert(path.clone(), affected.clone());
             }
+            // The service may take the name of its parent's tag, or give it back.
+            let (parent, tag) = split_path(path);
+            let parents = self.paths.get(parent).into_iter().flatten();
+            affected.extend(parents.filter(|it| it.tagged.contains_key(tag)).cloned());
         }
         affected.iter().flat_map(|it| self.review(it)).collect()
     }
 
     /// Records the problems of a service, and returns the new ones.
     fn review(&mut self, service: &Service) -> Vec<Problem> {
-        let of_name = self.name_problem(service).map(|reason| (None, reason));
+        let of_names = self.name_problem(service).into_iter();
+        let of_names = of_names.chain(self.tag_problems(service));
         let of_addresses = service.instances.iter().filter_map(|instance| {
-            let reason = address_problem(service, instance)?;
+            let reason = self.address_problem(service, instance)?;
             Some((Some(instance.address.to_string()), reason))
         });
         let problem = |(address, reason)| Problem {
@@ -130,8 +170,8 @@ impl Catalog {
             address,
             reason,
         };
-        let now: BTreeSet<_> = of_name
-            .into_iter()
+        let now: BTreeSet<_> = of_names
+            .map(|reason| (None, reason))
             .chain(of_addresses)
             .map(problem)
             .collect();
@@ -159,16 +199,26 @@ impl Catalog {
         };
         Some(format!("the service {} has the same DNS name", rival.name))
     }
-}
 
-fn address_problem(service: &Service, instance: &Instance) -> Option<String> {
-    let host = match &instance.location {
-        Ok(location) => &location.host,
-        Err(reason) => return Some(reason.to_string()),
-    };
-    let has_ip = !service.ipv4.is_empty() || !service.ipv6.is_empty();
-    let reason = "the service has IP addresses, so A and AAAA answers leave out this host name";
-    (has_ip && matches!(host, Host::Name(_))).then(|| reason.to_owned())
+    fn tag_problems(&self, service: &Service) -> Vec<String> {
+        let problem = |tag: &String| {
+            let path = format!("{}{tag}.", service.path.as_ref().ok()?);
+            let nested = &self.paths.get(&path)?.first()?.name;
+            Some(format!(
+                "the service {nested} has the DNS name of the tag {tag}"
+            ))
+        };
+        service.tagged.keys().filter_map(problem).collect()
+    }
+
+    fn address_problem(&self, service: &Service, instance: &Instance) -> Option<String> {
+        if let Err(reason) = &instance.location {
+            return Some(reason.to_string());
+        }
+        let is_looked_up = self.hosts.addresses(instance.host_name()?).is_some();
+        let reason = "the service has IP addresses, so A and AAAA answers leave out this host name";
+        (service.records.has_ip() && !is_looked_up).then(|| reason.to_owned())
+    }
 }
 
 #[cfg(test)]
@@ -192,7 +242,7 @@ mod tests {
 
     #[test]
     fn colliding_services_are_never_mixed() {
-        let catalog = &mut Catalog::new();
+        let catalog = &mut Catalog::new(true);
         assert!(set(catalog, "api.v2", &["a:1"]).is_empty());
         assert_eq!(served(catalog, "v2.api."), Some("api.v2"));
         assert_eq!(set(catalog, "v2/API", &["b:1"]), ["api.v2", "v2/API"]);
@@ -208,7 +258,7 @@ mod tests {
 
     #[test]
     fn a_problem_is_new_once_and_leaves_with_its_cause() {
-        let catalog = &mut Catalog::new();
+        let catalog = &mut Catalog::new(true);
         assert_eq!(set(catalog, "my api", &[":1"]), ["my api", "my api"]);
         assert!(set(catalog, "my api", &[":1", "a:1"]).is_empty());
         set(catalog, "my api", &["a:1"]);
@@ -219,7 +269,7 @@ mod tests {
 
     #[test]
     fn a_parent_exists_while_a_service_lies_below_it() {
-        let catalog = &mut Catalog::new();
+        let catalog = &mut Catalog::new(true);
         set(catalog, "shop-eu/api", &["a:1"]);
         set(catalog, "shop/eu/api", &["a:1"]);
         assert!(catalog.has_path("shop.") && catalog.has_path("shop.eu."));

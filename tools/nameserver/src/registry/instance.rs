@@ -1,7 +1,7 @@
 //! What the nameserver keeps of one key of the registry. It shares no memory with the message that brought the key.
 
 use keystead_client::Endpoint;
-use keystead_location::{BadAddress, Location};
+use keystead_location::{BadAddress, Host, Location};
 
 /// One registration of an endpoint.
 #[derive(Debug)]
@@ -9,7 +9,9 @@ pub(crate) struct Instance {
     pub address: Box<str>,
     pub location: Result<Location, BadAddress>,
     pub is_healthy: bool,
+    pub is_in_maintenance: bool,
     pub weight: f64,
+    pub tags: Box<[Box<str>]>,
     /// The metadata as JSON text, which takes a tenth of the memory of its parsed form. Empty unless it is an object.
     pub metadata: Box<str>,
     /// The revision at which the key was last written.
@@ -23,9 +25,19 @@ impl Instance {
             address: endpoint.address.as_str().into(),
             location: endpoint.address.parse(),
             is_healthy,
+            is_in_maintenance: false,
             weight: endpoint.weight(),
+            tags: endpoint.tags().map(Box::from).collect(),
             metadata: object.map_or_else(Box::default, |it| it.to_string().as_str().into()),
             revision,
+        }
+    }
+
+    /// The host without a final dot, if it is a name.
+    pub(super) fn host_name(&self) -> Option<&str> {
+        match &self.location.as_ref().ok()?.host {
+            Host::Name(name) => Some(name.trim_end_matches('.')),
+            Host::Ip(_) => None,
         }
     }
 }

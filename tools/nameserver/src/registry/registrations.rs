@@ -38,12 +38,19 @@ impl Registrations {
         let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value) else {
             return;
         };
+        // The mark of a maintenance is no registration. An instance that runs meanwhile has a failing one.
+        if entry.is_in_maintenance() && entry.process.is_none() {
+            return;
+        }
         let name = entry.service.strip_prefix(self.prefix.as_slice());
         let name = String::from_utf8_lossy(name.unwrap_or_default());
         let known = self.services.get_key_value(name.as_ref());
         let name = known.map_or_else(|| name.as_ref().into(), |(name, _)| Arc::clone(name));
         let key = Key::from(&kv.key[..]);
-        let instance = Instance::new(&entry.endpoint, entry.failure.is_none(), kv.mod_revision);
+        let instance = Instance {
+            is_in_maintenance: entry.is_in_maintenance(),
+            ..Instance::new(&entry.endpoint, entry.failure.is_none(), kv.mod_revision)
+        };
         let instances = self.services.entry(name.clone()).or_default();
         instances.insert(key.clone(), Arc::new(instance));
         self.owners.insert(key, name.clone());

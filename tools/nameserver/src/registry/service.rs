@@ -1,16 +1,14 @@
 //! A service at one revision, with the data of its records prepared. It never changes: a new one replaces it.
 
 use std::cmp::Reverse;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use keystead_location::{BadName, Host};
+use keystead_location::{BadName, check_label};
 
 use super::instance::Instance;
+use super::records::Records;
 use crate::domain::Domain;
-
-/// The SRV weight of an endpoint with weight 1. HAProxy divides by 256, and so gets the registered weights back.
-const SRV_WEIGHT_UNIT: f64 = 256.0;
 
 /// A service. Only its healthy endpoints have records.
 #[derive(Debug)]
@@ -21,18 +19,12 @@ pub(crate) struct Service {
     pub path: Result<String, BadName>,
     /// One registration of each address, in the order of the addresses.
     pub instances: Box<[Arc<Instance>]>,
-    pub ipv4: Vec<Ipv4Addr>,
-    pub ipv6: Vec<Ipv6Addr>,
-    pub host_names: Vec<Box<str>>,
-    pub targets: Box<[Target]>,
-}
-
-/// The data of an SRV record.
-#[derive(Debug)]
-pub(crate) struct Target {
-    pub host: Host,
-    pub port: u16,
-    pub weight: u16,
+    pub records: Records,
+    /// The records for each tag that is a label, in lower case. A tag of failing endpoints has empty ones.
+    pub tagged: BTreeMap<String, Records>,
+    /// The host names outside the domain, without a final dot. Those of failing endpoints are among them, so that
+    /// their addresses are known when they recover.
+    pub foreign_hosts: BTreeSet<Arc<str>>,
 }
 
 impl Service {
@@ -41,34 +33,15 @@ impl Service {
         let rank = |it: &Instance| Reverse((it.is_healthy, it.revision));
         instances.sort_unstable_by(|a, b| (&a.address, rank(a)).cmp(&(&b.address, rank(b))));
         instances.dedup_by(|a, b| a.address == b.address);
-
-        let healthy = instances.iter().filter(|it| it.is_healthy);
-        let places = healthy.filter_map(|it| {
-            let location = it.location.as_ref().ok()?;
-            Some((&location.host, location.port, it.weight))
-        });
-        let mut places: Vec<_> = places.collect();
-        places.sort_by_key(|&(host, port, _)| (host, port));
-        places.dedup_by_key(|&mut (host, port, _)| (host, port));
-        let targets = targets(&places);
-
-        places.dedup_by_key(|&mut (host, ..)| host);
-        let (mut ipv4, mut ipv6, mut host_names) = (Vec::new(), Vec::new(), Vec::new());
-        for (host, ..) in places {
-            match host {
-                Host::Ip(IpAddr::V4(address)) => ipv4.push(*address),
-                Host::Ip(IpAddr::V6(address)) => ipv6.push(*address),
-                Host::Name(name) => host_names.push(name.clone()),
-            }
-        }
+        let host_names = instances.iter().filter_map(|it| it.host_name());
+        let foreign_hosts = host_names.filter(|it| !domain.contains(it));
         Service {
             path: domain.path_of(&name),
             name,
+            records: Records::new(instances.iter().map(Arc::as_ref)),
+            tagged: tagged(&instances),
+            foreign_hosts: foreign_hosts.map(Arc::from).collect(),
             instances: instances.into(),
-            ipv4,
-            ipv6,
-            host_names,
-            targets,
         }
     }
 
@@ -79,17 +52,18 @@ impl Service {
     }
 }
 
-/// The places that have a port. Their weights keep their proportions within 16 bits, and only 0 becomes 0.
-fn targets(places: &[(&Host, Option<u16>, f64)]) -> Box<[Target]> {
-    let with_port = || places.iter().filter_map(|it| Some((it.0, it.1?, it.2)));
-    let heaviest = with_port().map(|(.., weight)| weight).fold(1.0, f64::max);
-    let scale = SRV_WEIGHT_UNIT.min(f64::from(u16::MAX) / heaviest);
-    let target = |(host, port, weight): (&Host, u16, f64)| Target {
-        host: host.clone(),
-        port,
-        weight: ((weight * scale).round() as u16).max(u16::from(weight > 0.0)),
-    };
-    with_port().map(target).collect()
+fn tagged(instances: &[Arc<Instance>]) -> BTreeMap<String, Records> {
+    let mut by_tag = BTreeMap::<String, Vec<&Instance>>::new();
+    for instance in instances {
+        for tag in instance.tags.iter().filter(|it| check_label(it).is_ok()) {
+            let group = by_tag.entry(tag.to_ascii_lowercase()).or_default();
+            group.push(instance);
+        }
+    }
+    let groups = by_tag.into_iter();
+    groups
+        .map(|(tag, group)| (tag, Records::new(group.into_iter())))
+        .collect()
 }
 
 #[cfg(test)]
@@ -114,7 +88,7 @@ mod tests {
     }
 
     fn weights(service: &Service) -> Vec<u16> {
-        service.targets.iter().map(|it| it.weight).collect()
+        service.records.targets.iter().map(|it| it.weight).collect()
     }
 
     #[test]
@@ -127,8 +101,8 @@ mod tests {
     fn no_record_appears_twice() {
         let addresses = ["10.0.0.1:80", "http://10.0.0.1", "10.0.0.1:81", "10.0.0.1"];
         let service = service(&addresses.map(|address| (address, true, 1.0)));
-        let ports: Vec<_> = service.targets.iter().map(|it| it.port).collect();
-        assert_eq!((service.ipv4.len(), ports), (1, vec![80, 81]));
+        let ports: Vec<_> = service.records.targets.iter().map(|it| it.port).collect();
+        assert_eq!((service.records.ipv4.len(), ports), (1, vec![80, 81]));
     }
 
     #[test]

@@ -17,7 +17,7 @@ const BATCH_CHANGES: usize = 256;
 /// The pause after the cluster has refused the watch. Only an operator can end a refusal.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 
-/// The only writer of the catalog.
+/// The only writer of the catalog's services.
 pub(crate) struct CatalogUpdater {
     keys: KeyRange,
     domain: Domain,
