@@ -41,6 +41,7 @@ use crate::commands::services::Services;
 use crate::commands::snapshot::Snapshot;
 use crate::commands::standby::Standby;
 use crate::commands::status::StatusCommand;
+use crate::commands::template::TemplateCommand;
 use crate::commands::txn::Txn;
 use crate::commands::ui::Ui;
 use crate::commands::user::User;
@@ -90,6 +91,7 @@ enum Command {
     Init(Init),
     #[command(subcommand)]
     Cert(Cert),
+    Template(TemplateCommand),
     #[command(subcommand)]
     Member(MemberCommand),
     Endpoint(Endpoint),
@@ -223,6 +225,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Services(services) => services.run(context).await,
         Command::Maintenance(maintenance) => maintenance.run(context).await,
         Command::Dns(dns) => dns.run(context).await,
+        Command::Template(template) => template.run(context).await,
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,
         Command::Status(status) => status.run(context).await,

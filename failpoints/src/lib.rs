@@ -113,6 +113,8 @@ pub enum Failpoint {
     IgnoreMaintenance,
     /// A forked child drops a value that its parent created.
     DropInChild,
+    /// A template takes keys that it could not read for keys that do not exist.
+    RenderUnread,
     /// A source agrees to the promotion of a second standby.
     HandOverTwice,
     /// A standby does not store that its source has lost data.
@@ -127,7 +129,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 53] = [
+    pub const ALL: [Failpoint; 54] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -177,6 +179,7 @@ impl Failpoint {
         Failpoint::ReuseOlderRevision,
         Failpoint::IgnoreMaintenance,
         Failpoint::DropInChild,
+        Failpoint::RenderUnread,
         Failpoint::HandOverTwice,
         Failpoint::ForgetLostSource,
         Failpoint::PromoteHalfLoaded,
@@ -236,6 +239,7 @@ impl Failpoint {
             Failpoint::ReuseOlderRevision => "reuse_older_revision",
             Failpoint::IgnoreMaintenance => "ignore_maintenance",
             Failpoint::DropInChild => "drop_in_child",
+            Failpoint::RenderUnread => "render_unread",
             Failpoint::HandOverTwice => "hand_over_twice",
             Failpoint::ForgetLostSource => "forget_lost_source",
             Failpoint::PromoteHalfLoaded => "promote_half_loaded",

@@ -33,6 +33,7 @@ pub mod services;
 pub mod snapshot;
 pub mod standby;
 pub mod status;
+pub mod template;
 pub mod txn;
 pub mod ui;
 pub mod user;

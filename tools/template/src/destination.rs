@@ -1,0 +1,150 @@
+//! The rendered file. Readers see its old or its new content, never a part. A mark beside it says that a reload is due,
+//! so that a process that ends between the two steps loses no reload.
+
+use std::ffi::OsString;
+use std::fs::{self, File, Metadata, Permissions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use keystead_platform::{sync_all, sync_dir};
+
+/// The permissions of a new file, before the umask.
+const NEW_MODE: u32 = 0o644;
+const PERMISSION_BITS: u32 = 0o7777;
+/// Linux follows as many.
+const MAX_LINKS: usize = 40;
+
+/// A file that may not exist yet.
+#[derive(Clone)]
+pub(crate) struct Destination {
+    path: PathBuf,
+    directory: PathBuf,
+    /// The beginning of the names of its mark and its temporary files. Patterns such as `conf.d/*` skip hidden files.
+    hidden: OsString,
+}
+
+impl Destination {
+    /// Follows symbolic links, because a replacement would otherwise remove the link.
+    pub(crate) fn at(path: &Path) -> io::Result<Destination> {
+        let mut path = std::path::absolute(path)?;
+        for _ in 0..MAX_LINKS {
+            match fs::read_link(&path) {
+                Ok(target) => path.set_file_name(target),
+                Err(_) => break,
+            }
+        }
+        let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
+            return Err(ErrorKind::IsADirectory.into());
+        };
+        Ok(Destination {
+            directory: directory.to_owned(),
+            hidden: OsString::from_iter([".".as_ref(), name, ".".as_ref()]),
+            path,
+        })
+    }
+
+    /// Gives the file this content, and marks a reload as due if `reloads`. Returns false if it had that content.
+    pub(crate) fn replace(&self, text: &str, mode: Option<u32>, reloads: bool) -> io::Result<bool> {
+        let old = self.metadata()?;
+        let old_mode = old.as_ref().map(|it| it.mode() & PERMISSION_BITS);
+        let mode = mode.or(old_mode);
+        if old.is_some() && mode == old_mode && fs::read(&self.path)? == text.as_bytes() {
+            return Ok(false);
+        }
+        // A secret is not readable for others before the file has its owner.
+        let first_mode = Permissions::from_mode(mode.map_or(NEW_MODE, |_| 0o600));
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(&self.hidden).suffix(".tmp");
+        let mut new = builder
+            .permissions(first_mode)
+            .tempfile_in(&self.directory)?;
+        new.write_all(text.as_bytes())?;
+        if let Some(old) = &old {
+            keep_owner(new.as_file(), old);
+        }
+        if let Some(mode) = mode {
+            new.as_file()
+                .set_permissions(Permissions::from_mode(mode))?;
+        }
+        sync_all(new.as_file())?;
+        if reloads && !self.is_reload_due() {
+            File::create_new(self.mark())?;
+        }
+        new.persist(&self.path)?;
+        sync_dir(&self.directory)?;
+        Ok(true)
+    }
+
+    pub(crate) fn is_reload_due(&self) -> bool {
+        self.mark().symlink_metadata().is_ok()
+    }
+
+    pub(crate) fn reloaded(&self) -> io::Result<()> {
+        fs::remove_file(self.mark())
+    }
+
+    fn mark(&self) -> PathBuf {
+        let name = OsString::from_iter([self.hidden.as_os_str(), "reload".as_ref()]);
+        self.directory.join(name)
+    }
+
+    fn metadata(&self) -> io::Result<Option<Metadata>> {
+        match fs::metadata(&self.path) {
+            Ok(metadata) if metadata.is_file() => Ok(Some(metadata)),
+            Ok(_) => Err(io::Error::other("it is not a regular file")),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Only root may give a file away, but its owner may choose among the own groups.
+fn keep_owner(new: &File, old: &Metadata) {
+    let group = fchown(new, None, Some(old.gid()));
+    if let Err(error) = fchown(new, Some(old.uid()), None).and(group) {
+        tracing::warn!(%error, "the new file cannot have the owner and the group of the old one");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::os::unix::fs::symlink;
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn a_file_is_replaced_whole_behind_its_link_and_keeps_its_mode() -> io::Result<()> {
+        let folder = tempfile::tempdir()?;
+        let [link, file] = ["link", "file"].map(|it| folder.path().join(it));
+        let mode = || fs::metadata(&file).map(|it| it.mode() & PERMISSION_BITS);
+        symlink("file", &link)?;
+        let destination = Destination::at(&link)?;
+        assert!(destination.replace("old", Some(0o640), false)?);
+        let mut reader = File::open(&link)?;
+        assert!(!destination.replace("old", None, true)? && !destination.is_reload_due());
+        assert!(destination.replace("new", None, true)? && destination.is_reload_due());
+        let mut seen = String::new();
+        reader.read_to_string(&mut seen)?;
+        assert_eq!([seen, fs::read_to_string(&file)?], ["old", "new"]);
+        assert!(link.is_symlink() && mode()? == 0o640);
+        assert!(destination.replace("new", Some(0o600), true)? && mode()? == 0o600);
+        destination.reloaded()?;
+        assert_eq!(fs::read_dir(&folder)?.count(), 2);
+        Ok(())
+    }
+
+    #[test]
+    fn only_a_regular_file_is_replaced() -> io::Result<()> {
+        let folder = tempfile::tempdir()?;
+        let socket = folder.path().join("socket");
+        let _listener = UnixListener::bind(&socket)?;
+        for path in [folder.path(), &socket] {
+            let refusal = Destination::at(path)?.replace("", None, false);
+            assert!(refusal.is_err_and(|it| it.to_string() == "it is not a regular file"));
+        }
+        Ok(())
+    }
+}

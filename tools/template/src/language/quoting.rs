@@ -1,0 +1,76 @@
+//! Filters that write any value as one quoted word of a target's syntax, so that the target reads the same value back.
+//! A value that the syntax cannot hold is an error.
+
+use minijinja::{Environment, Error, ErrorKind, Value};
+
+use super::{mistake, text_of};
+
+pub(super) fn add(environment: &mut Environment) {
+    environment.add_filter("nginx", nginx);
+    environment.add_filter("haproxy", haproxy);
+    environment.add_filter("shell", shell);
+    environment.add_filter("yaml", yaml);
+}
+
+fn nginx(value: &Value) -> Result<String, Error> {
+    // nginx has no escape for the sign of its variables.
+    let text = without(value, &['$', '\0'], "nginx")?;
+    Ok(in_double_quotes(&text))
+}
+
+fn haproxy(value: &Value) -> Result<String, Error> {
+    let text = without(value, &['\0'], "HAProxy")?;
+    Ok(in_double_quotes(&text))
+}
+
+fn shell(value: &Value) -> Result<String, Error> {
+    let text = without(value, &['\0'], "a shell")?;
+    Ok(format!("'{}'", text.replace('\'', r"'\''")))
+}
+
+/// Writes JSON, which YAML includes. It escapes what YAML forbids or takes for the end of a line, and `{{`, because
+/// Traefik runs its files as Go templates. All of these occur only inside strings.
+fn yaml(value: &Value) -> Result<String, Error> {
+    if value.is_undefined() {
+        return Err(ErrorKind::UndefinedError.into());
+    }
+    let json = serde_json::to_string(value).map_err(|error| mistake(error.to_string()))?;
+    let mut quoted = String::with_capacity(json.len());
+    for letter in json.chars() {
+        let is_special = match letter {
+            '{' => quoted.ends_with('{'),
+            '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' => true,
+            '\u{feff}' | '\u{fffe}' | '\u{ffff}' => true,
+            _ => false,
+        };
+        if is_special {
+            quoted.push_str(&format!("\\u{:04x}", u32::from(letter)));
+        } else {
+            quoted.push(letter);
+        }
+    }
+    Ok(quoted)
+}
+
+/// The text of a value that has none of these characters. The error does not show the value, which may be a secret.
+fn without(value: &Value, forbidden: &[char], target: &str) -> Result<String, Error> {
+    let text = text_of(value)?;
+    match forbidden.iter().find(|&&it| text.contains(it)) {
+        Some(letter) => Err(mistake(format!(
+            "the value contains {letter:?}, which cannot be quoted for {target}"
+        ))),
+        None => Ok(text),
+    }
+}
+
+fn in_double_quotes(text: &str) -> String {
+    let mut quoted = String::from('"');
+    for letter in text.chars() {
+        match letter {
+            '"' | '\\' | '$' => quoted.extend(['\\', letter]),
+            '\n' | '\r' | '\t' => quoted.extend(letter.escape_default()),
+            _ => quoted.push(letter),
+        }
+    }
+    quoted + "\""
+}

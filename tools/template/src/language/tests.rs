@@ -1,0 +1,106 @@
+//! Templates and what they give, on a fixed set of keys.
+
+use super::*;
+
+#[rustfmt::skip]
+const KEYS: &[(&str, &[u8])] = &[
+    ("binary/bad", b"\xff"),
+    ("binary/good", b"text"),
+    ("config/color", b"red"),
+    ("config/json", b"\xef\xbb\xbf{\"on\": true, \"none\": null}"),
+    ("odd/dollar", b"$HOME"),
+    ("odd/text", "a \"b\" 'c' \\ {{{ d }};\n\u{85}é".as_bytes()),
+    ("services/api/b:80", br#"{"Addr":"b:80","Metadata":{"weight":3,"zone":"z","tags":["v2"]}}"#),
+    ("services/api/a", br#"{"Addr":"http://[fd00::1]/a","Metadata":{"color":"old"}}"#),
+    ("services/api/b", br#"{"Addr":"http://[fd00::1]/a","Metadata":{"color":"new"}}"#),
+    ("services/api/c", br#"{"Addr":"x; evil:80"}"#),
+    ("services/api/junk", b"junk"),
+    ("services/api/admin/c:1", br#"{"Addr":"c:1","Metadata":{"weight":0.5}}"#),
+    ("services/api/admin/d:1", br#"{"Addr":"d:1"}"#),
+    ("services/api/admin/e:1", br#"{"Addr":"e:1","Metadata":{"weight":0}}"#),
+    ("services/api/admin/f:1", br#"{"Addr":"f:1","Metadata":{"weight":1e-9}}"#),
+    ("services/sick#failing/a:1#1", br#"{"Op":"failing","Address":"a:1","Reason":"","Since":1}"#),
+];
+
+fn render(text: &str) -> Result<String, Error> {
+    let source: Source = Arc::new(|range: KeyRange| {
+        let kvs = (1..).zip(KEYS).map(|(revision, (key, value))| KeyValue {
+            key: key.as_bytes().into(),
+            value: (*value).into(),
+            mod_revision: revision,
+            ..KeyValue::default()
+        });
+        Some(kvs.filter(|kv| range.contains(&kv.key)).collect())
+    });
+    Template::new("t", text)?.render(&source)
+}
+
+#[test]
+fn templates_see_services_and_keys() {
+    #[rustfmt::skip]
+    let table = [
+        ("{% for e in service('services/api') if e.port %}{{ e.host_port }}*{{ e.weight }} {% endfor %}", "b:80*3 [fd00::1]:80*1 "),
+        ("{{ service('services/api') | map(attribute='host', default='-') | join(' ') }}", "b fd00::1 -"),
+        ("{{ service('services/api') | map(attribute='metadata.color', default='-') | join }}", "-new-"),
+        ("{% for e in service('services/api', tag='v2') %}{{ e.address }} {{ e.zone }} {{ e.tags[0] }}{% endfor %}", "b:80 z v2"),
+        ("{{ service('services/api/admin') | map(attribute='weight') | join(' ') }}", "128 256 0 1"),
+        ("{{ service('services/none') | length }}", "0"),
+        ("{% for s in services('services') %}{{ s.name }}={{ s.endpoints | length }} {% endfor %}", "api=3 api/admin=4 sick=0 "),
+        ("{{ key('config/color', default='blue') }} {{ key('none', default='blue') }}", "red blue"),
+        ("{{ key('none', default=none) is none }} {{ (key('config/json') | fromjson).on }}", "true true"),
+        ("{{ keys('config/') | list | join(' ') }} {{ keys('binary/').good }}", "color json text"),
+        ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE', default=1) }}", "1"),
+        ("a\r\n  {% if true %}\r\n<b>\r\n  {% endif %}\r\n", "a\n<b>\n"),
+    ];
+    for (text, expected) in table {
+        let rendered = render(text).map_err(|it| it.to_string());
+        assert_eq!(rendered.as_deref(), Ok(expected), "{text}");
+    }
+}
+
+#[test]
+fn values_are_quoted_for_their_target() {
+    #[rustfmt::skip]
+    let table = [
+        ("key('odd/text') | nginx", "\"a \\\"b\\\" 'c' \\\\ {{{ d }};\\n\u{85}é\""),
+        ("key('odd/text') | yaml", r#""a \"b\" 'c' \\ {\u007b{ d }};\n\u0085é""#),
+        ("key('odd/dollar') | haproxy", r#""\$HOME""#),
+        ("\"it's $1\" | shell", r"'it'\''s $1'"),
+        ("{'a': [1, true, none]} | yaml", r#"{"a":[1,true,null]}"#),
+        ("true | nginx", r#""true""#),
+    ];
+    for (expression, expected) in table {
+        let rendered = render(&format!("{{{{ {expression} }}}}")).map_err(|it| it.to_string());
+        assert_eq!(rendered.as_deref(), Ok(expected), "{expression}");
+    }
+}
+
+#[test]
+fn an_error_names_its_line_and_says_whether_to_wait() {
+    #[rustfmt::skip]
+    let table = [
+        ("{{ key('none') }}", true, "the key \"none\" does not exist"),
+        ("{% macro m() %}{{ fail('too few') }}{% endmacro %}{{ m() }}", true, "too few"),
+        ("{% for %}", false, "syntax error"),
+        ("{{ servce('a') }}", false, "servce"),
+        ("{{ service('services/api/') }}", false, "not the name of a service"),
+        ("{{ service('services/api', tags='a') }}", false, "tags"),
+        ("{{ service('services/api', tag=typo) }}", false, "the tag has no value"),
+        ("{{ service('services/api')[0].adress }}", false, "adress"),
+        ("{{ service('services/api')[0].adress | yaml }}", false, "undefined"),
+        ("{{ service('services/api')[0].adress | shell }}", false, "undefined"),
+        ("{{ (key('config/json') | fromjson).none }}", false, "null"),
+        ("{{ key('config/color') | fromjson }}", false, "not JSON"),
+        ("{{ key('binary/bad') }}", false, "\"binary/bad\" is not UTF-8"),
+        ("{% for k, v in keys('binary/') | items %}{{ v | shell }}{% endfor %}", false, "not UTF-8"),
+        ("{{ key('odd/dollar') | nginx }}", false, "'$', which cannot be quoted for nginx"),
+        ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE') }}", false, "is not set"),
+    ];
+    for (text, waits, cause) in table {
+        let error = render(&format!("first\n{text}")).expect_err(text);
+        let message = error.to_string();
+        assert_eq!(matches!(error, Error::NotReady { .. }), waits, "{message}");
+        let is_clear = message.starts_with("t:2: ") && message.contains(cause);
+        assert!(is_clear, "{text}: {message}");
+    }
+}

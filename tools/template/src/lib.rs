@@ -1,0 +1,36 @@
+//! Keeps a file in step with services and keys. It is a client of the cluster, and the command `keystead template` runs
+//! it.
+//!
+//! ```text
+//!   cluster ──reads at one revision──► Snapshot ◄──service(), key()── Template ──text──► Destination ──► Reload
+//!      │                                  ▲
+//!      └──watches of what was read──► changes::settled
+//! ```
+//!
+//! Every text comes from linearizable reads, and watches only say when to render again. So a cluster that cannot answer
+//! leaves the file as it is. `output` runs the steps in this order, and `language` is what a template can use.
+
+// Known bugs, which only builds for tests contain: see tests/failpoints.
+#[cfg(feature = "failpoints")]
+#[macro_use]
+extern crate keystead_failpoints;
+#[cfg(not(feature = "failpoints"))]
+macro_rules! failpoint {
+    ($bug:ident) => {
+        false
+    };
+}
+
+mod changes;
+mod destination;
+mod error;
+mod language;
+mod output;
+mod reload;
+mod snapshot;
+
+pub use error::Error;
+pub use language::Template;
+pub use output::Output;
+pub use reload::Reload;
+pub use snapshot::render;
