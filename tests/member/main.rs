@@ -13,9 +13,11 @@
 //! - `mishaps`: single faults at critical moments.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
+//! - `recipes`: the manual's proxies and resolvers through a deploy under load.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
 //! - `snapshots`: snapshot files that are restored, and data that move from etcd and back.
 //! - `space`: a full disk, automatic defragmentation, and slow readers.
+//! - `template`: files that follow services and keys.
 //! - `tls`: servers with certificates.
 //! - `tools`: continuous backups and standbys.
 //! - `upgrade`: members of older and newer releases.
@@ -33,9 +35,11 @@ mod crash;
 mod mishaps;
 mod nameserver;
 mod power;
+mod recipes;
 mod shell;
 mod snapshots;
 mod space;
+mod template;
 mod tls;
 mod tools;
 mod upgrade;

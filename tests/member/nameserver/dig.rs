@@ -1,11 +1,12 @@
 //! Asks a nameserver with BIND's `dig`, which checks the form of every response.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use tokio::process::Command;
 
-use super::installed;
 use super::process::Nameserver;
+use super::programs::installed;
 
 pub struct Dig(PathBuf);
 
@@ -16,8 +17,12 @@ impl Dig {
 
     /// What dig prints for these arguments, which are separated by spaces.
     pub async fn output(&self, nameserver: &Nameserver, words: &str) -> String {
-        let server = format!("@{}", nameserver.dns.ip());
-        let port = nameserver.dns.port().to_string();
+        self.output_of(nameserver.dns, words).await
+    }
+
+    /// The same from any server.
+    pub async fn output_of(&self, server: SocketAddr, words: &str) -> String {
+        let (server, port) = (format!("@{}", server.ip()), server.port().to_string());
         let mut command = Command::new(&self.0);
         command.args(["-r", &server, "-p", &port, "+time=30", "+tries=3"]);
         let output = command.args(words.split(' ')).output().await;

@@ -9,9 +9,10 @@ use serde_json::json;
 use tempfile::NamedTempFile;
 
 use super::process::{Nameserver, Process, get};
-use super::{add, client, delete, installed, on_each, recipe};
+use super::programs::{installed, recipe};
+use super::{add, client, delete, on_each};
 
-const DEFAULTS: &str = "
+pub const DEFAULTS: &str = "
 global
     maxconn 100
     nbthread 1
@@ -74,7 +75,8 @@ frontend endpoints
     http-request return content-type text/plain lf-string %[dst_port]
 "
         );
-        let recipe = recipe("haproxy").replace("127.0.0.1:8600", &nameserver.dns.to_string());
+        let recipe =
+            recipe("server-template").replace("127.0.0.1:8600", &nameserver.dns.to_string());
         let file = NamedTempFile::new().expect("a temporary file");
         fs::write(&file, [DEFAULTS, &recipe, &frontends].concat()).expect("it can be written");
         let mut haproxy = Process::start(&program, &["-f", &file.path().to_string_lossy()]);

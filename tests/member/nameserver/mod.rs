@@ -1,27 +1,31 @@
-//! `keystead dns` with the programs that use it. `process` runs the command, and `dig` asks it.
+//! `keystead dns` with the programs that use it. `process` runs the command, and `dig` asks it. `programs` finds the
+//! others and their recipes, and `forwarders` puts resolvers in front of it.
 
 mod dig;
-mod haproxy;
+pub mod forwarders;
+pub mod haproxy;
+mod host_names;
 mod outages;
 pub mod process;
+pub mod programs;
 mod prometheus;
 mod records;
+mod sizes;
 mod start;
+mod tags;
 mod transport;
 
-use std::env;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use keystead_client::{CallOptions, Client, ConnectOptions};
-use keystead_tests::{Kind, Server, skip};
+use keystead_tests::{Kind, Server};
 use serde_json::{Value, json};
 
 /// The time limit of each step, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a test on a new Keystead and a new etcd, at the same time.
-async fn on_each(test: impl AsyncFn(&mut Server)) {
+pub async fn on_each(test: impl AsyncFn(&mut Server)) {
     let run = async |kind| {
         if let Some(mut server) = Server::start(kind, &["--bcrypt-cost", "4"], &[]).await {
             test(&mut server).await;
@@ -30,7 +34,7 @@ async fn on_each(test: impl AsyncFn(&mut Server)) {
     futures::future::join_all([Kind::Keystead, Kind::Etcd].map(run)).await;
 }
 
-fn connect_options(server: &Server) -> ConnectOptions {
+pub fn connect_options(server: &Server) -> ConnectOptions {
     ConnectOptions {
         call: CallOptions {
             deadline: TIMEOUT,
@@ -42,7 +46,7 @@ fn connect_options(server: &Server) -> ConnectOptions {
     }
 }
 
-fn client(server: &Server) -> Client {
+pub fn client(server: &Server) -> Client {
     Client::lazy(connect_options(server)).expect("an address is an endpoint")
 }
 
@@ -52,13 +56,13 @@ async fn put(client: &Client, key: &str, value: Value) -> i64 {
     put.await.expect("a write").header.revision
 }
 
-async fn delete(client: &Client, key: &str) -> i64 {
+pub async fn delete(client: &Client, key: &str) -> i64 {
     let delete = client.delete(format!("services/{key}"));
     delete.await.expect("a deletion").header.revision
 }
 
 /// Adds an endpoint as Go's library does, without a lease.
-async fn add(client: &Client, service: &str, address: &str, metadata: Value) -> i64 {
+pub async fn add(client: &Client, service: &str, address: &str, metadata: Value) -> i64 {
     let value = json!({"Op": 0, "Addr": address, "Metadata": metadata});
     put(client, &format!("{service}/{address}"), value).await
 }
@@ -67,23 +71,4 @@ async fn add(client: &Client, service: &str, address: &str, metadata: Value) -> 
 async fn add_failing(client: &Client, service: &str, address: &str) -> i64 {
     let value = json!({"Op": "failing", "Address": address, "Reason": "refused", "Since": 1});
     put(client, &format!("{service}#failing/{address}#1"), value).await
-}
-
-/// Finds a program, or reports a skip.
-fn installed(name: &str) -> Option<PathBuf> {
-    let path = env::var_os("PATH").unwrap_or_default();
-    let folders = env::split_paths(&path).chain(["/usr/sbin".into()]);
-    let found = folders.map(|it| it.join(name)).find(|it| it.exists());
-    if found.is_none() {
-        skip(&format!("{name} is not installed"));
-    }
-    found
-}
-
-/// The first block in this language on the manual's page.
-fn recipe(language: &str) -> &'static str {
-    let page = include_str!("../../../docs/dns.md");
-    let block = page.split_once(&format!("```{language}\n"));
-    let block = block.and_then(|(_, rest)| rest.split_once("```"));
-    block.expect("the page has such a block").0
 }

@@ -57,6 +57,14 @@ impl Process {
         kill_process(Pid::from_child(&self.child), signal).expect("the program runs");
     }
 
+    /// Stops a program that must end its own workers.
+    pub fn terminate(&mut self) {
+        if let Ok(None) = self.child.try_wait() {
+            self.signal(Signal::TERM);
+            let _ = self.child.wait();
+        }
+    }
+
     pub async fn ended(&mut self) -> ExitStatus {
         let status = async || self.child.try_wait().expect("its status");
         eventually("the program's end", status).await
@@ -81,7 +89,8 @@ pub struct Nameserver {
 }
 
 impl Nameserver {
-    /// Starts the command with further arguments, and waits until it listens.
+    /// Starts the command with further arguments, and waits until it listens. It looks up host names only if the
+    /// arguments name an upstream server.
     pub async fn start(server: &Server, arguments: &[&str]) -> Nameserver {
         let (dns, http) = (free_address(), free_address());
         let addresses = [
@@ -90,8 +99,11 @@ impl Nameserver {
             format!("--http={http}"),
         ];
         let addresses = addresses.each_ref().map(String::as_str);
-        let mut process =
-            Process::start(keystead(), &[&["dns"], &addresses[..], arguments].concat());
+        let mut words = [&["dns"], &addresses[..], arguments].concat();
+        if !arguments.iter().any(|it| it.starts_with("--upstream")) {
+            words.push("--no-lookups");
+        }
+        let mut process = Process::start(keystead(), &words);
         process.listens(http).await;
         Nameserver { process, dns, http }
     }

@@ -7,7 +7,8 @@ use keystead_tests::{Server, eventually, free_address, http};
 use serde_json::{Value, json};
 
 use super::process::{Nameserver, Process, get};
-use super::{add, add_failing, client, installed, on_each, recipe};
+use super::programs::{installed, recipe};
+use super::{add, add_failing, client, on_each};
 
 #[tokio::test]
 async fn the_targets_have_the_labels_of_their_endpoints() {
@@ -30,6 +31,7 @@ async fn the_targets_have_the_labels_of_their_endpoints() {
         "__meta_keystead_metadata_zone": "a\"b",
         "__meta_keystead_metadata_build_id": "7",
         "__meta_keystead_metadata_canary": "true",
+        "__meta_keystead_tags": ",x,",
         "__scheme__": "https",
     }});
     for (path, expected) in [
@@ -69,7 +71,7 @@ async fn prometheus_finds_a_target_and_scrapes_it() {
 
         let folder = tempfile::tempdir().expect("a temporary directory");
         let (file, web) = (folder.path().join("prometheus.yml"), free_address());
-        let recipe = recipe("yaml").replace("127.0.0.1:8601", &target);
+        let recipe = recipe("scrape_configs").replace("127.0.0.1:8601", &target);
         let configuration = format!("global: {{scrape_interval: 1s}}\n{recipe}");
         fs::write(&file, configuration).expect("it can be written");
         let arguments = [

@@ -19,6 +19,8 @@ async fn bad_options_are_refused_with_their_cause() {
         ("--domain=my domain", 1, "' ' is not an ASCII letter"),
         ("--domain=.", 1, "the name or a part of it is empty"),
         ("--listen=8600", 1, "invalid socket address"),
+        ("--max-addresses=0", 1, "0 is not in 1.."),
+        ("--upstream=dns.example.com", 1, "invalid socket address"),
         ("--ttl=1500ms", 128, "a whole number of seconds"),
         ("--ttl=600000h", 128, "at most 2147483647"),
         (&format!("--listen={tcp}"), 1, "listen for DNS over TCP"),

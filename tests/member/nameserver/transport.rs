@@ -19,7 +19,7 @@ use super::{TIMEOUT, client};
 const MAX_CONNECTIONS: usize = 512;
 
 /// Gives a service this many endpoints, each with its own IP address.
-async fn add_many(client: &Client, service: &str, count: usize) {
+pub async fn add_many(client: &Client, service: &str, count: usize) {
     let put = |number: &usize| {
         let address = format!("10.0.{}.{}:80", number / 256, number % 256);
         let value = json!({"Op": 0, "Addr": address}).to_string();
@@ -62,7 +62,7 @@ async fn send(nameserver: &Nameserver, bytes: &[u8]) -> TcpStream {
 }
 
 #[tokio::test]
-async fn a_response_is_truncated_only_if_answers_are_missing() {
+async fn a_response_is_truncated_only_if_its_client_needs_the_missing_answers() {
     let Some(dig) = Dig::installed() else { return };
     let server = Server::keystead().await;
     let client = client(&server);
@@ -71,24 +71,24 @@ async fn a_response_is_truncated_only_if_answers_are_missing() {
     }
     let nameserver = Nameserver::ready(&server, &[]).await;
     for (words, limit_bytes, is_truncated, answers, additionals) in [
-        ("many.keystead +noedns +ignore", 512, true, 29..=30, 0..=0),
+        ("many.keystead +noedns +ignore", 512, false, 24..=24, 0..=0),
         (
             "many.keystead +bufsize=100 +ignore",
             512,
-            true,
-            28..=29,
-            0..=0,
-        ),
-        (
-            "many.keystead +bufsize=1232 +ignore",
-            1232,
-            true,
-            73..=74,
+            false,
+            24..=24,
             0..=0,
         ),
         (
             "many.keystead +bufsize=4096 +ignore",
-            4096,
+            512,
+            false,
+            24..=24,
+            0..=0,
+        ),
+        (
+            "many.keystead +bufsize=8192 +ignore",
+            8192,
             false,
             100..=100,
             0..=0,
@@ -117,9 +117,16 @@ async fn a_response_is_truncated_only_if_answers_are_missing() {
             0..=0,
         ),
         ("huge.keystead SRV +tcp", 65535, true, 1000..=1499, 0..=0),
+        (
+            "huge.keystead SRV +tcp +dnssec",
+            65535,
+            false,
+            100..=100,
+            100..=100,
+        ),
         // dig asks again over TCP.
         ("many.keystead SRV", 65535, false, 100..=100, 100..=100),
-        ("huge.keystead", 65535, false, 1500..=1500, 0..=0),
+        ("huge.keystead +tcp", 65535, false, 1500..=1500, 0..=0),
     ] {
         let lines = dig.ask(&nameserver, words).await;
         let extra = lines.iter().filter(|it| it.starts_with('+')).count();
@@ -132,7 +139,7 @@ async fn a_response_is_truncated_only_if_answers_are_missing() {
         let size_bytes: usize = size.trim().parse().expect("a number");
         assert!(size_bytes <= limit_bytes, "{words}: {size_bytes}");
     }
-    assert!(nameserver.metric("truncated_responses_total").await >= 12.0);
+    assert!(nameserver.metric("truncated_responses_total").await >= 8.0);
     let targets = nameserver.json("/targets").await;
     assert_eq!(targets.as_array().map(Vec::len), Some(1610));
 }

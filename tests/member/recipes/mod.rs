@@ -1,0 +1,92 @@
+//! The manual's recipes for DNS and templates, with their real programs. All `fronts` stand before the same
+//! `instance`s, and each is under `load` while the instances change.
+
+mod fronts;
+mod instance;
+mod load;
+
+use std::time::{Duration, Instant};
+
+use keystead_tests::{Server, free_address, is_long, keystead};
+use tokio::time::sleep;
+
+use crate::nameserver::client;
+use crate::nameserver::process::{Nameserver, Process};
+use fronts::Fronts;
+use instance::Instance;
+use load::Load;
+
+/// The default of `keystead register` with a program. Only the long run relies on it, because a busy machine may need
+/// longer; the short run waits until an instance gets no requests.
+const DRAIN: Duration = Duration::from_secs(5);
+/// Less than the 30 s for which HAProxy keeps an answer unless it is told otherwise.
+const LAST_WITHDRAWAL: Duration = Duration::from_secs(25);
+/// A value that ends its quotes or runs as a template in Traefik, unless it is quoted properly.
+const RELEASE: &str = r#"a "b"; } # 'c' \ {{ env "HOME" }}"#;
+
+#[tokio::test]
+async fn a_rolling_deploy_and_the_maintenance_of_a_host_lose_no_request() {
+    let server = &Server::keystead().await;
+    let put = client(server).put("config/release", RELEASE).await;
+    put.expect("a write");
+    let nameserver = Nameserver::ready(server, &[]).await;
+    // Some recipes need the same port on all hosts.
+    let port = free_address().port();
+    let start = async |host: u8| Instance::start(server, ([127, 0, 0, host], port).into()).await;
+    let mut instances = [start(2).await, start(3).await];
+    let fronts = Fronts::start(server, &nameserver, port).await;
+    fronts
+        .send_header(&format!("x-release: {RELEASE}\r\n"))
+        .await;
+    let load = Load::start(&fronts.entrances);
+    load.reaches_only(&instances).await;
+    load.forget_losses();
+
+    for (slot, host) in [(0, 4), (1, 5)] {
+        let mut old = std::mem::replace(&mut instances[slot], start(host).await);
+        old.withdraw().await;
+        drain(&old, &load, &instances).await;
+    }
+
+    let host = instances[0].address.ip().to_string();
+    maintenance(server, "start", &host).await;
+    drain(&instances[0], &load, &instances[1..]).await;
+    instances[0].withdraw().await;
+    instances[0].register(server, "failing").await;
+    load.reaches_only(&instances[1..]).await;
+    instances[0].set_serving(true);
+    maintenance(server, "end", &host).await;
+    load.reaches_only(&instances).await;
+    load.assert_no_loss();
+    fronts.prometheus_scrapes(&instances).await;
+
+    // The last healthy instance leaves while a failing one remains.
+    let began = Instant::now();
+    maintenance(server, "start", &host).await;
+    instances[1].withdraw().await;
+    load.reaches_only(&[]).await;
+    assert!(began.elapsed() < LAST_WITHDRAWAL, "{:?}", began.elapsed());
+}
+
+/// Stops an instance that has left the registry, and waits until the load goes to the `others`.
+async fn drain(leaving: &Instance, load: &Load, others: &[Instance]) {
+    if is_long() {
+        sleep(DRAIN).await;
+        leaving.set_serving(false);
+    }
+    load.reaches_only(others).await;
+    leaving.set_serving(false);
+}
+
+async fn maintenance(server: &Server, verb: &str, host: &str) {
+    let endpoints = format!("--endpoints={}", server.address());
+    let words = [
+        &endpoints,
+        "--command-timeout=60s",
+        "maintenance",
+        verb,
+        "--host",
+        host,
+    ];
+    assert!(Process::start(keystead(), &words).ended().await.success());
+}

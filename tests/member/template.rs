@@ -1,0 +1,243 @@
+//! `keystead template`: when it writes and reloads, and what it does while something fails. `recipes` runs it with
+//! nginx and Traefik.
+
+use std::fs;
+
+use keystead_client::{Access, Client, KeyRange, Op, Permission, Put, Txn};
+use keystead_tests::{Kind, Server, eventually, keystead};
+use rustix::process::Signal;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::nameserver::process::Process;
+use crate::nameserver::{add, client, delete, on_each};
+
+const LIST: &str = "{{ service('services/api') | map(attribute='address') | join(' ') }}\n";
+/// A reload command that appends the file to `reloaded`, and fails while `broken` exists.
+const RELOAD: &str = r#"cd "$0" && test ! -e broken && cat file >> reloaded"#;
+
+/// A folder with the files `template` and `file`.
+struct Folder(TempDir);
+
+impl Folder {
+    fn with(template: impl AsRef<[u8]>) -> Folder {
+        let folder = tempfile::Builder::new().prefix("a földer ").tempdir();
+        let folder = Folder(folder.expect("a temporary directory"));
+        folder.write("template", template);
+        folder
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        fs::write(self.path(name), content).expect("it can be written");
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_default()
+    }
+
+    async fn shows(&self, name: &str, text: &str) {
+        eventually(text, async || (self.read(name) == text).then_some(())).await;
+    }
+
+    /// Starts the command with the template and these words.
+    fn run(&self, server: &Server, words: &[&str]) -> Process {
+        let endpoints = format!("--endpoints={}", server.address());
+        let start = [&endpoints, "template", &self.path("template")];
+        Process::start(keystead(), &[&start, words].concat())
+    }
+
+    /// Starts it with the file and [`RELOAD`].
+    fn follow(&self, server: &Server, options: &[&str]) -> Process {
+        let rest = [&self.path("file"), "--", "sh", "-c", RELOAD, &self.path("")];
+        self.run(server, &[options, &rest].concat())
+    }
+}
+
+async fn put(client: &Client, key: &str, value: &str) {
+    let put = client.put(key.to_owned(), value.to_owned());
+    put.await.expect("a write");
+}
+
+#[tokio::test]
+async fn the_file_follows_a_service_and_stays_through_an_outage() {
+    on_each(async |server| {
+        add(&client(server), "api", "a:1", Value::Null).await;
+        let folder = Folder::with(LIST);
+        let mut command = folder.follow(server, &[]);
+        folder.shows("reloaded", "a:1\n").await;
+        command.logs("ran the reload command").await;
+
+        server.kill();
+        command.logs("cannot read").await;
+        command.signal(Signal::TERM);
+        assert!(command.ended().await.success());
+        assert!(!folder.follow(server, &["--once"]).ended().await.success());
+        let command = folder.follow(server, &[]);
+        command.logs("cannot read").await;
+        assert_eq!(folder.read("file"), "a:1\n");
+
+        server.restart().await;
+        command.logs("the file is current").await;
+        let client = &client(server);
+        add(client, "api/nested", "c:1", Value::Null).await;
+        add(client, "api", "b:1", Value::Null).await;
+        folder.shows("reloaded", "a:1\na:1 b:1\n").await;
+        delete(client, "api/a:1").await;
+        folder.shows("reloaded", "a:1\na:1 b:1\nb:1\n").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn keys_that_change_together_appear_together_even_if_they_never_settle() {
+    on_each(async |server| {
+        let client = &client(server);
+        let folder = Folder::with("{{ key('a') }} {{ key(key('pointer')) }}\n");
+        let command = folder.follow(server, &["--settle=20ms"]);
+        command.logs("does not exist").await;
+        put(client, "pointer", "b").await;
+        let mut number = 0;
+        eventually("ten renderings", async || {
+            for _ in 0..20 {
+                number += 1;
+                let puts = ["a", "b"].map(|key| Op::Put(Put::new(key, number.to_string())));
+                client
+                    .txn(Txn::default().then(puts))
+                    .await
+                    .expect("a write");
+            }
+            (folder.read("reloaded").lines().count() >= 10).then_some(())
+        })
+        .await;
+        folder.shows("file", &format!("{number} {number}\n")).await;
+        drop(command);
+        for line in folder.read("reloaded").lines() {
+            assert!(line.split_once(' ').is_some_and(|(a, b)| a == b), "{line}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_change_waits_for_the_time_to_settle_and_sighup_reads_the_template_again() {
+    let server = &Server::keystead().await;
+    let client = &client(server);
+    let folder = Folder::with("{{ key('a', default='none') }}\n");
+    let command = folder.follow(server, &["--settle=1h"]);
+    folder.shows("reloaded", "none\n").await;
+    put(client, "a", "1").await;
+    folder.write("template", "\n{% if %}");
+    command.signal(Signal::HUP);
+    command.logs("template:2: syntax error").await;
+    put(client, "a", "2").await;
+    let utf_16 = "\u{feff}é {{ key('a') }}\r\n".encode_utf16();
+    folder.write(
+        "template",
+        Vec::from_iter(utf_16.flat_map(u16::to_le_bytes)),
+    );
+    command.signal(Signal::HUP);
+    folder.shows("reloaded", "none\né 2\n").await;
+}
+
+#[tokio::test]
+async fn a_failed_reload_is_repeated_until_it_succeeds_even_by_the_next_process() {
+    let server = &Server::keystead().await;
+    let folder = Folder::with("text\n");
+    folder.write("broken", "");
+    let mut once = folder.follow(server, &["--once"]);
+    assert_eq!(once.ended().await.code(), Some(1));
+    assert_eq!(folder.read("file"), "text\n");
+
+    let file = folder.path("file");
+    let hanging = [
+        &file,
+        "--once",
+        "--reload-timeout=50ms",
+        "--",
+        "sleep",
+        "600",
+    ];
+    folder.run(server, &hanging).logs("was killed").await;
+
+    let command = folder.follow(server, &[]);
+    command.logs("the reload command failed").await;
+    fs::remove_file(folder.path("broken")).expect("it exists");
+    command.logs("the file is current").await;
+    assert!(folder.follow(server, &["--once"]).ended().await.success());
+    assert_eq!(folder.read("reloaded"), "text\n");
+}
+
+#[tokio::test]
+async fn a_shell_reads_a_quoted_value_back() {
+    let server = &Server::keystead().await;
+    let value = "it's $(echo run) `echo run` \"\\\n; é";
+    put(&client(server), "value", value).await;
+    let folder = Folder::with("printf %s {{ key('value') | shell }}\n");
+    let file = folder.path("file");
+    let mut command = folder.run(server, &[&file, "--once", "--", "sh", &file]);
+    assert!(command.ended().await.success());
+    assert_eq!(command.log(), value);
+}
+
+#[tokio::test]
+async fn what_needs_an_operator_ends_the_start_and_leaves_the_file() {
+    let server = &Server::start(Kind::Keystead, &["--bcrypt-cost", "4"], &[]).await;
+    let server = server.as_ref().expect("Keystead is there");
+    let client = client(server);
+    add(&client, "api", "a:1", Value::Null).await;
+    for name in ["root", "proxy"] {
+        client.add_user(name, "secret").await.expect("a user");
+        client.add_role(name).await.expect("a role");
+        client.grant_role(name, name).await.expect("a grant");
+    }
+    let reading = Permission {
+        access: Access::Read,
+        keys: KeyRange::prefix("services/api/"),
+    };
+    client
+        .grant_permission("proxy", reading)
+        .await
+        .expect("a grant");
+    client.enable_auth().await.expect("root exists");
+
+    let folder = Folder::with(LIST);
+    folder.write("file", "old");
+    let [file, template, lost] = ["file", "template", "none/file"].map(|it| folder.path(it));
+    let table: [(&str, &[&str], i32, &str); 8] = [
+        (LIST, &[], 0, "a:1\n"),
+        (
+            "{{ key('secret', default='') }}",
+            &[&file],
+            1,
+            "cannot read \"secret\": etcdserver: permission denied",
+        ),
+        (
+            "\n{{ servce('a') }}",
+            &[&file],
+            1,
+            "template:2: unknown function",
+        ),
+        (
+            "{{ key('services/api/none') }}",
+            &[&file, "--once"],
+            1,
+            "does not exist",
+        ),
+        (LIST, &[&lost], 6, "cannot write"),
+        (LIST, &[&template], 128, "would replace its template"),
+        (LIST, &[&file, "--mode=999"], 1, "an octal number"),
+        (LIST, &[&file, "--", "echo a b"], 127, "a word of its own"),
+    ];
+    for (text, words, code, cause) in table {
+        folder.write("template", text);
+        let options = ["--user=proxy:secret", "--command-timeout=60s"];
+        let mut command = folder.run(server, &[&options, words].concat());
+        assert_eq!(command.ended().await.code(), Some(code), "{cause}");
+        assert!(command.log().contains(cause), "{cause}");
+    }
+    assert_eq!(folder.read("file"), "old");
+}
