@@ -12,6 +12,7 @@ const GENERATIONS: [&str; 4] = [
     "dns register resolve services ui",
     "backup standby",
     "cert init maintenance manual status template",
+    "top",
 ];
 
 /// Gives each command, as hidden aliases, the abbreviations that a newer command has made ambiguous.

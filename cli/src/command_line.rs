@@ -42,6 +42,7 @@ use crate::commands::snapshot::Snapshot;
 use crate::commands::standby::Standby;
 use crate::commands::status::StatusCommand;
 use crate::commands::template::TemplateCommand;
+use crate::commands::top::Top;
 use crate::commands::txn::Txn;
 use crate::commands::ui::Ui;
 use crate::commands::user::User;
@@ -96,6 +97,7 @@ enum Command {
     Member(MemberCommand),
     Endpoint(Endpoint),
     Status(StatusCommand),
+    Top(Top),
     MoveLeader(MoveLeader),
     #[command(subcommand)]
     Snapshot(Snapshot),
@@ -229,6 +231,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,
         Command::Status(status) => status.run(context).await,
+        Command::Top(top) => top.run(context).await,
         Command::MoveLeader(move_leader) => move_leader.run(context).await,
         Command::Standby(standby) => standby.run(context).await,
         Command::MakeMirror(make_mirror) => make_mirror.run(context).await,

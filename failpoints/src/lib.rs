@@ -59,6 +59,8 @@ pub enum Failpoint {
     RevokeInAnyTerm,
     /// A write returns the previous value to a user without read permission.
     IgnorePrevKvRight,
+    /// The streams of a deleted user continue if a new user has taken the name.
+    MissReplacedUser,
     /// Revoking a lease deletes its keys in an order that differs between members.
     RemoveInOwnOrder,
     /// A watch that starts at a revision also delivers the revision before.
@@ -129,7 +131,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 54] = [
+    pub const ALL: [Failpoint; 55] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -152,6 +154,7 @@ impl Failpoint {
         Failpoint::TakeAnySnapshot,
         Failpoint::RevokeInAnyTerm,
         Failpoint::IgnorePrevKvRight,
+        Failpoint::MissReplacedUser,
         Failpoint::RemoveInOwnOrder,
         Failpoint::RepeatOnResume,
         Failpoint::AcknowledgeSent,
@@ -212,6 +215,7 @@ impl Failpoint {
             Failpoint::TakeAnySnapshot => "take_any_snapshot",
             Failpoint::RevokeInAnyTerm => "revoke_in_any_term",
             Failpoint::IgnorePrevKvRight => "ignore_prev_kv_right",
+            Failpoint::MissReplacedUser => "miss_replaced_user",
             Failpoint::RemoveInOwnOrder => "remove_in_own_order",
             Failpoint::RepeatOnResume => "repeat_on_resume",
             Failpoint::AcknowledgeSent => "acknowledge_sent",

@@ -5,7 +5,7 @@
 //! them by hand. Each module is one protobuf package. Every bytes field is a [`bytes::Bytes`], so a message that is
 //! decoded from `Bytes` shares its memory and copies no keys or values. Clients are generic over the transport.
 
-/// The descriptors of etcd's services and messages, as an encoded `google.protobuf.FileDescriptorSet`. Fields have the names
+/// The descriptors of the JSON gateway's services and messages, as an encoded `google.protobuf.FileDescriptorSet`. Fields have the names
 /// that JSON uses.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.binpb");
 
@@ -39,4 +39,6 @@ package! {
     peer = "keystead.peer",
     /// The service for backups and standbys.
     replication = "keystead.replication",
+    /// The service behind `keystead top`.
+    top = "keystead.top",
 }

@@ -35,6 +35,7 @@ pub mod standby;
 #[cfg(test)]
 mod testing;
 mod threads;
+mod top;
 pub mod watch;
 
 pub use cluster::member_attributes::OtherMembersData;

@@ -20,6 +20,7 @@
 //! - `template`: files that follow services and keys.
 //! - `tls`: servers with certificates.
 //! - `tools`: continuous backups and standbys.
+//! - `top`: who loads a cluster and what fills it, and what the log says about users.
 //! - `upgrade`: members of older and newer releases.
 
 mod bootstrap;
@@ -42,4 +43,5 @@ mod space;
 mod template;
 mod tls;
 mod tools;
+mod top;
 mod upgrade;

@@ -26,6 +26,9 @@ const FAILED_REQUEST = /^Failed to load resource|^WebSocket connection to/;
 /** An overloaded machine may cause these in any scenario. */
 const SLOW_SERVER = /status of (408|499|50[34])/;
 
+/** The page learns only by asking that etcd lacks Keystead's own calls. */
+const MISSING_CALL = /status of 501 .*\/v3\/keystead\//;
+
 /** This list replaces Playwright's. The first two cost much CPU, and the others would call Google's servers. */
 const UNWANTED_FEATURES = [
   "WebUIOmniboxPopup",
@@ -66,7 +69,7 @@ export function scenario(name, { ways = WAYS, inShortRun = 2, failsRequests = fa
         await body(new Visit(cluster, way, context));
         const isExpected = (/** @type {string} */ it) => (failsRequests ? FAILED_REQUEST : SLOW_SERVER).test(it);
         assert.deepEqual(
-          problems.filter((problem) => !isExpected(problem)),
+          problems.filter((problem) => !isExpected(problem) && !MISSING_CALL.test(problem)),
           [],
         );
       } catch (error) {

@@ -335,6 +335,28 @@ scenario("a restricted user logs in, and the login expires", { tls: "server", fa
   }
 });
 
+scenario("Top names the busy client and the history that fills the store", {}, async (visit) => {
+  const { cluster } = visit;
+  await cluster.put("images/logo", "x".repeat(3000));
+  for (let round = 0; round < 4; round++) await cluster.put("status/heartbeat", "x".repeat(2000));
+  const page = await visit.open("top");
+  if (cluster.kind === "etcd") {
+    await shows(page.getByRole("main"), "This cluster does not count its clients");
+    await goTo(page, "Keys");
+    return shows(region(page, "Prefix"), /Largest.*images\/.*status\/.*only current keys/s);
+  }
+  const largest = /Largest.*100% in status\/heartbeat.*images\//s;
+  await shows(region(page, "Space"), largest);
+  await cluster.command("lock", TTL, "report", "--", "sh", "-c", "echo held; exec sleep 300").firstLine();
+  await allowChanges(page);
+  const holder = region(page, "Clients").getByRole("row").filter({ hasText: "sh, 1 connection" });
+  await holder.getByRole("button", { name: "Disconnect" }).click();
+  await confirm(page, "Close connections");
+  assert.match(`${cluster.members[0].program?.stderr}`, /program \\"sh\\"","connections":1/);
+  await goTo(page, "Keys");
+  await shows(region(page, "Prefix"), largest);
+});
+
 scenario(
   "with users, a member's page still reaches the other members",
   { ways: [MEMBER], inShortRun: 0, size: 2, failsRequests: true },

@@ -34,6 +34,7 @@ pub mod snapshot;
 pub mod standby;
 pub mod status;
 pub mod template;
+pub mod top;
 pub mod txn;
 pub mod ui;
 pub mod user;

@@ -17,6 +17,7 @@ mod simple;
 mod standby;
 mod table;
 mod verdict;
+pub mod top;
 
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
@@ -122,7 +123,7 @@ impl Printer {
     }
 
     /// Whether this is the simple format on a terminal.
-    fn is_interactive(&self) -> bool {
+    pub fn is_interactive(&self) -> bool {
         self.terminal && self.format == Format::Simple
     }
 

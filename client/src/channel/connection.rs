@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
-use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE};
+use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE, USER_AGENT};
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, Method, Request, Uri, Version};
 
@@ -31,6 +31,8 @@ pub(crate) struct Connection {
     authority: Authority,
     name: String,
     answered: AtomicBool,
+    /// Sent until a call has been answered. A member remembers it for the connection.
+    user_agent: Option<HeaderValue>,
 }
 
 /// The headers of a call.
@@ -42,11 +44,19 @@ pub(super) struct Head {
     pub token: Option<HeaderValue>,
 }
 
+/// The header by which `keystead top` names a program. None if the name has control characters.
+pub(super) fn user_agent(program: &str) -> Option<HeaderValue> {
+    let (program, version) = (program.replace(' ', "_"), env!("CARGO_PKG_VERSION"));
+    let text = format!("{program} keystead-client/{version}");
+    HeaderValue::from_bytes(text.trim_start().as_bytes()).ok()
+}
+
 impl Connection {
     pub(super) fn new(
         requests: SendRequest<Bytes>,
         activity: Arc<Activity>,
         address: &Address,
+        user_agent: Option<HeaderValue>,
     ) -> Connection {
         Connection {
             requests,
@@ -55,6 +65,7 @@ impl Connection {
             authority: address.authority.clone(),
             name: address.name().to_owned(),
             answered: AtomicBool::new(false),
+            user_agent,
         }
     }
 
@@ -146,6 +157,11 @@ impl Connection {
         }
         if let Some(token) = &head.token {
             headers.insert(TOKEN, token.clone());
+        }
+        if let Some(user_agent) = &self.user_agent
+            && !self.answered.load(Ordering::Relaxed)
+        {
+            headers.insert(USER_AGENT, user_agent.clone());
         }
         *request.headers_mut() = headers;
         request

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use http::HeaderValue;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
@@ -62,6 +63,7 @@ pub(super) struct Dialler {
     pub ping_backoff: PingBackoff,
     pub encryption: Encryption,
     pub sink: Sink,
+    pub user_agent: Option<HeaderValue>,
 }
 
 impl Dialler {
@@ -99,6 +101,7 @@ impl Dialler {
             self.keepalive,
             &self.ping_backoff,
             &self.sink,
+            self.user_agent.clone(),
         )
         .await
     }
@@ -138,6 +141,7 @@ async fn handshake(
     keepalive: Keepalive,
     ping_backoff: &PingBackoff,
     sink: &Sink,
+    user_agent: Option<HeaderValue>,
 ) -> io::Result<Connection> {
     let activity = Arc::new(Activity::default());
     let (requests, connection) = h2::client::Builder::new()
@@ -164,7 +168,7 @@ async fn handshake(
     .await?;
     driver.report_to(sink, address.name());
     tokio::spawn(driver);
-    Ok(Connection::new(requests, activity, address))
+    Ok(Connection::new(requests, activity, address, user_agent))
 }
 
 /// The error for a failed TLS handshake. Ports without TLS answer it with text or close the connection.

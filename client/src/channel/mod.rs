@@ -124,6 +124,7 @@ impl Channel {
             ping_backoff: PingBackoff::default(),
             encryption: Encryption::new(options.tls.clone(), "h2"),
             sink: options.telemetry.clone(),
+            user_agent: connection::user_agent(&options.program),
         };
         let balancer = Balancer::new(configured, dialler);
         let auth = options.credentials.clone().map(Auth::new);

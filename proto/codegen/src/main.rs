@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use prost::Message as _;
 use prost_types::{DescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
-const SOURCES: [&str; 9] = [
+const SOURCES: &[&str] = &[
     "etcd/auth.proto",
     "etcd/election.proto",
     "etcd/health.proto",
@@ -21,6 +21,7 @@ const SOURCES: [&str; 9] = [
     "internal/command.proto",
     "internal/peer.proto",
     "internal/replication.proto",
+    "internal/top.proto",
 ];
 
 /// What the messages look like, for those who learn it at run time.
@@ -54,10 +55,12 @@ fn generate(proto: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     Ok(files)
 }
 
-/// etcd's own files, under the names that JSON has, without comments.
+/// The files whose services the JSON gateway serves, under the names that JSON has, without comments.
 fn public_api(descriptors: &FileDescriptorSet) -> FileDescriptorSet {
-    let of_etcd = |file: &&FileDescriptorProto| file.name().starts_with("etcd/");
-    let mut file: Vec<_> = descriptors.file.iter().filter(of_etcd).cloned().collect();
+    let is_public = |file: &&FileDescriptorProto| {
+        file.name().starts_with("etcd/") || file.name() == "internal/top.proto"
+    };
+    let mut file: Vec<_> = descriptors.file.iter().filter(is_public).cloned().collect();
     for file in &mut file {
         file.source_code_info = None;
     }

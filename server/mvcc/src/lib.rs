@@ -45,6 +45,7 @@ pub use reading::query::{HashKv, Page, Query, ReadError, Sizes};
 pub use reading::read::Read;
 pub use reading::scan::Scan;
 pub use reading::store::{Store, View};
+pub use reading::version_sizes::VersionSize;
 pub use revision::{Meta, Revision, Version};
 pub use row::{DamagedRow, Row};
 pub use storage_error::StorageError;

@@ -20,6 +20,10 @@ impl LocalMember {
         };
         let applied = self.consensus.applied();
         let found = self.tokens.read(token, self.reader.auth().revision());
+        if let (Some(Caller::User { name, .. }), Some(credential)) = (&found, &metadata.credential)
+        {
+            credential.belongs_to(name);
+        }
         match (found, self.tokens.known_from(token)) {
             (Some(caller), _) => Some(Ok(caller)),
             (None, Some(position)) if position > applied => None,
@@ -52,6 +56,25 @@ impl LocalMember {
         self.consensus.read_barrier().await?;
         self.caller_now(metadata)
             .unwrap_or(Err(Refusal::InvalidAuthToken))
+    }
+
+    /// Finds the user of a token that is new on its connection. A call may be refused before its caller matters, and the
+    /// log must name the user even so.
+    pub(crate) fn name_user(&self, metadata: &Metadata) {
+        if metadata.token.is_some() && metadata.user().is_none() {
+            self.caller_now(metadata);
+        }
+    }
+
+    /// Waits until the user of a stream is deleted, from this call on.
+    pub(crate) fn user_deleted(
+        &self,
+        metadata: &Metadata,
+    ) -> impl Future<Output = Refusal> + use<> {
+        let reader = self.reader.clone();
+        let is_missing = move |user: &str| reader.auth_enabled() && !reader.auth().has_user(user);
+        let credential = metadata.credential.clone();
+        self.deleted_users.wait(credential, is_missing)
     }
 
     /// Waits until this member has been current at least once since it started.

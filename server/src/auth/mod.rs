@@ -3,6 +3,8 @@
 
 mod algorithm;
 mod caller;
+mod credential;
+mod deleted_users;
 mod identify;
 mod jwt;
 mod keys;
@@ -14,6 +16,8 @@ mod tokens;
 
 pub use algorithm::Algorithm;
 pub(crate) use caller::Caller;
+pub use credential::Credential;
+pub(crate) use deleted_users::DeletedUsers;
 pub use jwt::Jwt;
 pub use keys::KeyError;
 pub use password::{DEFAULT_BCRYPT_COST, MAX_BCRYPT_COST, MIN_BCRYPT_COST};

@@ -1,14 +1,14 @@
 //! Checks the host and the origin of HTTP requests. `--host-whitelist` protects against DNS
-//! rebinding. `--cors` lists the origins whose web pages may read answers. As in etcd, requests
-//! from other origins are answered too, but the browser does not show the answer to the page.
-//! A browser hides nothing of a WebSocket, so its handshake is refused instead.
+//! rebinding. `--cors` lists the origins whose web pages may call the member. A browser sends a
+//! simple POST or opens a WebSocket without asking first, so those of other origins are refused
+//! here. Their other requests change nothing, and the browser hides the answers.
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
     ORIGIN,
 };
 use http::request::Parts;
-use http::{HeaderValue, StatusCode};
+use http::{HeaderValue, Method, StatusCode};
 
 use super::{Answer, gateway, text};
 use crate::config::Config;
@@ -17,14 +17,14 @@ use crate::net::{HttpRequest, rejection};
 
 /// etcd's answer to users of certificates.
 const NAME_IS_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected";
-const FOREIGN_PAGE: &str = "--cors does not allow pages of this origin to open a WebSocket";
+const FOREIGN_PAGE: &str = "--cors does not allow pages of this origin to call the member";
 /// Allows every host or origin.
 const ANY: &str = "*";
 
 /// Returns the answer to a request that is not allowed, or None if it is allowed.
 pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<Answer> {
     let client = &request.client;
-    if gateway::is_handshake(&request.head) && is_foreign_page(&member.config, &request.head) {
+    if may_be_call(&request.head) && is_foreign_page(&member.config.cors, &request.head) {
         rejection::request(client.address, &FOREIGN_PAGE);
         return Some(text(StatusCode::FORBIDDEN, FOREIGN_PAGE));
     }
@@ -58,29 +58,51 @@ fn refuse_unknown_host(config: &Config, head: &Parts) -> Option<Answer> {
     Some(text(StatusCode::MISDIRECTED_REQUEST, unknown_host(host)))
 }
 
-/// Whether a request comes from a page that may not read answers. Clients that are not browsers
+/// Whether a request may reach the services.
+fn may_be_call(head: &Parts) -> bool {
+    gateway::is_handshake(head)
+        || !matches!(head.method, Method::GET | Method::HEAD | Method::OPTIONS)
+}
+
+/// Whether a request comes from a page that `cors` does not allow. Clients that are not browsers
 /// send no origin, or that of the member.
-fn is_foreign_page(config: &Config, head: &Parts) -> bool {
+fn is_foreign_page(cors: &[String], head: &Parts) -> bool {
     let Some(origin) = head.headers.get(ORIGIN) else {
         return false;
     };
-    let host = origin
-        .to_str()
-        .ok()
-        .and_then(|origin| origin.split_once("://"));
-    let is_own = host
-        .zip(head.headers.get(HOST))
-        .is_some_and(|((_, host), own)| host == own);
-    !is_own && allowed_origin(config, head).is_none()
+    let origin = origin.to_str().unwrap_or_default();
+    let is_own = origin.split_once("://").is_some_and(|(scheme, _)| {
+        is_same_origin(origin, &format!("{scheme}://{}", authority(head)))
+    });
+    !is_own && allowed_origin(cors, head).is_none()
+}
+
+/// Browsers write an origin in lower case and without the default port, which `--cors` demands.
+fn is_same_origin(one: &str, other: &str) -> bool {
+    let normal = |origin: &str| {
+        let origin = origin.to_ascii_lowercase();
+        let default_port = if origin.starts_with("https:") {
+            ":443"
+        } else {
+            ":80"
+        };
+        origin
+            .strip_suffix(default_port)
+            .unwrap_or(&origin)
+            .to_owned()
+    };
+    normal(one) == normal(other)
 }
 
 /// Returns the origin whose pages may read the answer.
-pub(super) fn allowed_origin(config: &Config, head: &Parts) -> Option<HeaderValue> {
-    if allows(&config.cors, ANY) {
+pub(super) fn allowed_origin(cors: &[String], head: &Parts) -> Option<HeaderValue> {
+    if allows(cors, ANY) {
         return Some(HeaderValue::from_static(ANY));
     }
     let origin = head.headers.get(ORIGIN)?;
-    allows(&config.cors, origin.to_str().ok()?).then(|| origin.clone())
+    let text = origin.to_str().ok()?;
+    let is_listed = cors.iter().any(|listed| is_same_origin(listed, text));
+    is_listed.then(|| origin.clone())
 }
 
 /// Adds the headers that let the pages of `origin` read the answer.
@@ -105,9 +127,14 @@ fn allows(allowed: &[String], name: &str) -> bool {
 
 /// Returns the host in the request, without its port.
 fn requested_host(head: &Parts) -> &str {
+    without_port(authority(head))
+}
+
+/// Returns the host and port in the request. HTTP/2 has no header for them.
+fn authority(head: &Parts) -> &str {
     let header = head.headers.get(HOST).and_then(|host| host.to_str().ok());
     let host = head.uri.authority().map(|authority| authority.as_str());
-    without_port(host.or(header).unwrap_or_default())
+    host.or(header).unwrap_or_default()
 }
 
 fn without_port(host: &str) -> &str {
@@ -140,6 +167,28 @@ This requirement has been added to help prevent \"DNS Rebinding\" attacks (CVE-2
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_members_own_page_and_those_of_listed_origins_are_not_foreign() {
+        let cors = ["https://App.example:443".to_owned()];
+        for (uri, origin, is_foreign) in [
+            ("/v3/kv/put", "http://m1:2379", false),
+            ("/v3/kv/put", "https://app.example", false),
+            ("https://m2:2379/v3/kv/put", "https://m2:2379", false),
+            ("https://m2:443/v3/kv/put", "https://m2", false),
+            ("/v3/kv/put", "http://app.example", true),
+            ("/v3/kv/put", "http://m1:2380", true),
+            ("/v3/kv/put", "null", true),
+        ] {
+            let mut request = http::Request::post(uri).header(ORIGIN, origin);
+            if uri.starts_with('/') {
+                request = request.header(HOST, "m1:2379");
+            }
+            let (head, ()) = request.body(()).expect("a request").into_parts();
+            assert_eq!(is_foreign_page(&cors, &head), is_foreign, "{uri} {origin}");
+            assert!(!is_foreign_page(&[], &head));
+        }
+    }
 
     #[test]
     fn port_and_brackets_are_removed_from_a_host() {

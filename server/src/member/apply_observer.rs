@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::header::Headers;
-use crate::auth::{PeerPort, Tokens};
+use crate::auth::{DeletedUsers, PeerPort, Tokens};
 use crate::cluster::change_queue::ChangeQueue;
 use crate::cluster::leader_request;
 use crate::lease::Lessor;
@@ -25,6 +25,7 @@ pub(crate) struct ApplyObserver {
     pub(crate) headers: Arc<Headers>,
     pub(crate) lessor: Arc<Lessor>,
     pub(crate) tokens: Arc<Tokens>,
+    pub(crate) deleted_users: DeletedUsers,
     pub(crate) peer_port: PeerPort,
     pub(crate) changes: ChangeQueue,
     pub(crate) publisher: Publisher,
@@ -40,6 +41,14 @@ impl ApplyObserver {
     pub(crate) fn started(&self, reader: Reader) {
         *self.reader.lock() = Some(reader);
         self.follow_role();
+    }
+
+    /// A new password revokes the user's tokens too, but ends no stream.
+    fn end_streams_if_deleted(&self, user: &str) {
+        let auth = self.reader.lock().as_ref().map(Reader::auth);
+        if auth.is_some_and(|auth| auth.enabled() && !auth.has_user(user)) {
+            self.deleted_users.deleted(user);
+        }
     }
 
     fn follow_role(&self) {
@@ -69,6 +78,7 @@ impl Observer for ApplyObserver {
                 AuthChange::Enabled => self.peer_port.authentication_is_on(),
                 // The clients open their watches again, and their permissions are checked then.
                 AuthChange::Replaced => self.interruptions.send_replace(()),
+                AuthChange::TokensRevoked { user } => self.end_streams_if_deleted(user),
                 _ => {}
             }
         }
@@ -83,6 +93,7 @@ impl Observer for ApplyObserver {
     fn restored(&self, reader: &Reader) {
         self.lessor.replace(reader.leases());
         self.tokens.forget();
+        self.deleted_users.replaced();
         if reader.auth_enabled() {
             self.peer_port.authentication_is_on();
         }

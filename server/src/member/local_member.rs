@@ -18,7 +18,7 @@ use prost::Message;
 use tokio::sync::watch;
 
 use super::header::Headers;
-use crate::auth::{Caller, Passwords, Tokens};
+use crate::auth::{Caller, DeletedUsers, Passwords, Tokens};
 use crate::budget::Budget;
 use crate::certificates::Certificates;
 use crate::config::Config;
@@ -26,6 +26,7 @@ use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
 use crate::threads::readers::Readers;
 use crate::threads::turns::Turns;
+use crate::top::{Load, Measurements};
 use crate::watch::SharedEvents;
 
 /// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this
@@ -54,6 +55,12 @@ pub struct LocalMember {
     pub(crate) snapshot_turns: Turns,
     /// Verifies the tokens of clients.
     pub(crate) tokens: Arc<Tokens>,
+    /// Ends the streams of deleted users.
+    pub(crate) deleted_users: DeletedUsers,
+    /// What the clients have done in the last seconds.
+    pub(crate) load: Arc<Load>,
+    /// Measures what fills the store.
+    pub(crate) measurements: Measurements,
     /// The counters of the server.
     pub(crate) metrics: Metrics,
     /// Begins a span for each call, if traces are on.

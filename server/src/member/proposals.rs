@@ -153,6 +153,9 @@ impl Proposals {
 }
 
 fn answer(headers: &Headers, responder: Responder, outcome: Outcome) {
+    if let Ok(Reply::LeaseGrant(granted)) = &outcome {
+        responder.note_grant(granted.id);
+    }
     match outcome {
         Ok(answer) => responder.answer(encode(headers, answer)),
         Err(refusal) => responder.refuse(&refusal.into()),

@@ -25,7 +25,7 @@ use super::apply_observer::ApplyObserver;
 use super::header::Headers;
 use super::local_member::LocalMember;
 use super::open_files;
-use crate::auth::{self, Passwords, PeerPort, Tokens};
+use crate::auth::{self, DeletedUsers, Passwords, PeerPort, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::certificates::Certificates;
 use crate::cluster::auto_promotion;
@@ -43,6 +43,7 @@ use crate::snapshot::{RestoreError, adopt};
 use crate::standby::Standby;
 use crate::threads::readers::Readers;
 use crate::threads::turns::Turns;
+use crate::top::{Load, Measurements, history_warning};
 use crate::watch::{HubQueue, Publisher, SharedEvents};
 use crate::{compactor, corruption};
 
@@ -201,6 +202,7 @@ impl RunningMember {
         let tokens = Arc::new(Tokens::new(&config.tokens));
         let observer = Arc::new(ApplyObserver {
             tokens: tokens.clone(),
+            deleted_users: DeletedUsers::new(),
             peer_port: PeerPort::of(&config),
             headers: headers.clone(),
             lessor: lessor.clone(),
@@ -236,6 +238,9 @@ impl RunningMember {
             certificates,
             awaits_source: AtomicBool::new(config.replicator.is_some()),
             interruptions,
+            deleted_users: observer.deleted_users.clone(),
+            load: Load::new(hub_queues.len(), reader.clone()),
+            measurements: Measurements::new(reader.store().clone(), stopping.clone()),
             metrics,
             traces: export.as_ref().map(Export::traces),
             tokens,
@@ -399,6 +404,8 @@ fn start_background(
         auto_promotion::run(member.clone()).boxed(),
         member.certificates.clone().warn_in_time().boxed(),
         compactor::run(member.clone()).boxed(),
+        history_warning::run(member.clone()).boxed(),
+        member.load.clone().run().boxed(),
         async move { corruption::run(&member).await }.boxed(),
     ];
     let run = async move {
@@ -442,7 +449,8 @@ fn start_shards(
         connections: open_files::connection_limit(hub_queues.len())?,
         handler: move |shard: usize| {
             let (hub_queue, metrics) = (hub_queues[shard].clone(), &member.metrics.shards[shard]);
-            Services::start(&member, &lessor, hub_queue, metrics.clone())
+            let load = member.load.shards[shard].clone();
+            Services::start(&member, &lessor, hub_queue, metrics.clone(), load)
         },
         stopping,
     }

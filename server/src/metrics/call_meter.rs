@@ -1,5 +1,6 @@
 //! Counts single calls. A call has a [`CallMeter`] from its first header to its end. Counting costs a
-//! few plain stores and one reading of the clock. Slow calls are logged when they end.
+//! few plain stores, one reading of the clock, and for `top` a look-up of the key in a small table.
+//! Slow and refused calls are logged when they end.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -11,17 +12,22 @@ use http::{HeaderMap, HeaderValue};
 use keystead_traces::{CallSpan, Traces};
 
 use super::calls::ShardCalls;
+use super::refused_call::RefusedCall;
 use super::slow_request::{self, Stats};
+use crate::auth::Credential;
 use crate::config::WarnAfter;
-use crate::error::Code;
+use crate::error::{Code, GrpcStatus};
 use crate::net::grpc::PREFIX_BYTES;
 use crate::rpc::{KvOperation, Streaming};
+use crate::top::{ConnectionLoad, RequestKey, ShardLoad};
 
 /// Counts the calls of one client connection.
 pub struct ClientMeter {
     pub(super) calls: Arc<ShardCalls>,
-    /// The client's address. None for a Unix socket.
-    remote: Option<SocketAddr>,
+    shard: Arc<ShardLoad>,
+    /// The connection's place in `shard`.
+    slot: usize,
+    load: Arc<ConnectionLoad>,
     warn_after: WarnAfter,
     traces: Option<Traces>,
 }
@@ -29,16 +35,25 @@ pub struct ClientMeter {
 impl ClientMeter {
     pub(crate) fn new(
         calls: Arc<ShardCalls>,
+        shard: Arc<ShardLoad>,
         remote: Option<SocketAddr>,
         warn_after: WarnAfter,
         traces: Option<Traces>,
     ) -> Rc<Self> {
+        let (slot, load) = shard.open(remote);
         Rc::new(Self {
             calls,
-            remote,
+            shard,
+            slot,
+            load,
             warn_after,
             traces,
         })
+    }
+
+    /// Waits until an operator disconnects the client.
+    pub(crate) async fn disconnected(&self) {
+        self.load.disconnect.notified().await;
     }
 
     /// Starts to count a call that arrived at `began`. As in etcd, calls of unknown methods are not
@@ -49,6 +64,8 @@ impl ClientMeter {
         headers: &HeaderMap,
         began: Instant,
     ) -> CallMeter {
+        self.load.calls.add(1);
+        self.load.note_program(headers);
         let method = self.calls.methods.iter().position(|it| it.rpc.path == path);
         let counted = method.map(|method| {
             self.calls.methods[method].started.add(1);
@@ -57,13 +74,21 @@ impl ClientMeter {
                 method,
                 began,
                 request: Bytes::new(),
+                credential: None,
+                watches: 0,
                 span: self
                     .traces
                     .as_ref()
-                    .map(|traces| traces.begin(path, headers, self.remote)),
+                    .map(|traces| traces.begin(path, headers, self.load.address)),
             }
         });
         CallMeter(counted)
+    }
+}
+
+impl Drop for ClientMeter {
+    fn drop(&mut self) {
+        self.shard.close(self.slot);
     }
 }
 
@@ -78,18 +103,23 @@ struct Counted {
     began: Instant,
     /// The message of a unary call, for the log.
     request: Bytes,
+    credential: Option<Arc<Credential>>,
+    /// The watchers of a watch stream.
+    watches: u64,
     span: Option<CallSpan>,
 }
 
 /// Counts the messages that a client sends on one call. The default value counts nothing.
 #[derive(Default)]
-pub(crate) struct ReceivedMeter(Option<(Arc<ShardCalls>, usize)>);
+pub(crate) struct ReceivedMeter(Option<(Arc<ShardCalls>, usize, Arc<ConnectionLoad>)>);
 
 impl ReceivedMeter {
     /// Counts one message.
     pub(crate) fn count(&self, message: &Bytes) {
-        if let Some((calls, method)) = &self.0 {
+        if let Some((calls, method, load)) = &self.0 {
             calls.count_received(*method, message);
+            load.calls.add(1);
+            load.received_bytes.add(message.len() as u64);
         }
     }
 }
@@ -108,14 +138,54 @@ impl CallMeter {
     /// Returns a counter for incoming messages. Unlike the [`CallMeter`], it may be dropped on
     /// another thread.
     pub(crate) fn received(&self) -> ReceivedMeter {
+        ReceivedMeter(self.0.as_ref().map(|Counted { client, method, .. }| {
+            (client.calls.clone(), *method, client.load.clone())
+        }))
+    }
+
+    /// The counters of the call's connection.
+    pub(crate) fn connection(&self) -> Arc<ConnectionLoad> {
         let counted = self.0.as_ref();
-        ReceivedMeter(counted.map(|counted| (counted.client.calls.clone(), counted.method)))
+        counted.map_or_else(Arc::default, |counted| counted.client.load.clone())
+    }
+
+    /// Notes the token and the certificate's name that the call presents, and returns them as its credential.
+    pub(crate) fn present(
+        &mut self,
+        token: Option<&str>,
+        common_name: Option<&Arc<str>>,
+    ) -> Option<Arc<Credential>> {
+        let counted = self.0.as_mut()?;
+        counted.credential = counted.client.load.credential(token, common_name);
+        counted.credential.clone()
+    }
+
+    /// Notes that the call has granted a lease.
+    pub(crate) fn note_grant(&self, lease: i64) {
+        if let Some(Counted { client, .. }) = &self.0 {
+            client.shard.note_grant(lease, &client.load);
+        }
+    }
+
+    /// Notes how many watchers the call has now.
+    pub(crate) fn set_watches(&mut self, watches: usize) {
+        if let Some(counted) = &mut self.0 {
+            counted.set_watches(watches as u64);
+        }
+    }
+
+    /// Counts and logs a watcher that is refused while its stream continues.
+    pub(crate) fn refuse_watcher(&self, key: &[u8], status: &GrpcStatus) {
+        if let Some(counted) = &self.0 {
+            counted.note_error(Some(key), status);
+        }
     }
 
     /// Counts the message of a unary call and keeps it for the log until the call is answered.
     pub(crate) fn take_request(&mut self, request: &Bytes) {
         if let Some(counted) = &mut self.0 {
             counted.client.calls.count_received(counted.method, request);
+            counted.client.load.received_bytes.add(request.len() as u64);
             counted.request = request.clone();
         }
     }
@@ -126,6 +196,7 @@ impl CallMeter {
             let (messages, bytes) = measure(framed);
             client.calls.methods[*method].sent.add(messages);
             client.calls.sent_bytes.add(bytes);
+            client.load.sent_bytes.add(bytes);
         }
     }
 
@@ -136,17 +207,58 @@ impl CallMeter {
             counted.end(code, response);
         }
     }
+
+    /// Counts the end of a call that has no answer, or of a stream.
+    pub(crate) fn end_with(self, status: &GrpcStatus) {
+        if let Some(counted) = &self.0
+            && !matches!(status.code, Code::Ok | Code::Cancelled)
+        {
+            counted.note_error(counted.key().map(|it| it.key), status);
+        }
+        self.end(status.code, &[]);
+    }
 }
 
 impl Counted {
-    fn end(self, code: Code, response: &[u8]) {
+    fn user(&self) -> Option<&str> {
+        Some(self.credential.as_ref()?.user()?)
+    }
+
+    fn key(&self) -> Option<RequestKey<'_>> {
+        let rpc = self.client.calls.methods[self.method].rpc;
+        RequestKey::of(rpc.operation?, &self.request)
+    }
+
+    fn set_watches(&mut self, watches: u64) {
+        let all = &self.client.load.watches;
+        all.set(all.get() - self.watches + watches);
+        self.watches = watches;
+    }
+
+    fn note_error(&self, key: Option<&[u8]>, status: &GrpcStatus) {
+        self.client.load.errors.add(1);
+        let call = RefusedCall {
+            path: self.client.calls.methods[self.method].rpc.path,
+            user: self.user(),
+            remote: self.client.load.address,
+            key,
+        };
+        call.log(status);
+    }
+
+    fn end(mut self, code: Code, response: &[u8]) {
+        self.set_watches(0);
         let ClientMeter {
             calls,
-            remote,
+            shard,
+            load,
             warn_after,
             ..
         } = &*self.client;
-        if let Some(span) = self.span {
+        if let Some(key) = self.key() {
+            shard.count_key(key, self.request.len() + response.len());
+        }
+        if let Some(span) = self.span.take() {
             span.end(code);
         }
         let counts = &calls.methods[self.method];
@@ -165,7 +277,8 @@ impl Counted {
         let stats = Stats {
             path: rpc.path,
             operation: rpc.operation,
-            remote: *remote,
+            remote: load.address,
+            user: self.user(),
             took,
             request: &self.request,
             response,

@@ -31,10 +31,11 @@ const CODES: [&str; 17] = [
     "Unauthenticated",
 ];
 /// These services have metrics only after they were called, as the first two have in etcd.
-const COUNTED_WHEN_CALLED: [&str; 3] = [
+const COUNTED_WHEN_CALLED: &[&str] = &[
     "v3lockpb.Lock",
     "v3electionpb.Election",
     "keystead.replication.Replication",
+    "keystead.top.Top",
 ];
 
 /// The default buckets of Prometheus, in nanoseconds.
@@ -288,7 +289,8 @@ mod tests {
             apply: Duration::MAX,
         };
         let rpcs: Vec<_> = crate::service::rpcs().collect();
-        ClientMeter::new(Arc::new(ShardCalls::new(&rpcs, true)), None, never, None)
+        let calls = Arc::new(ShardCalls::new(&rpcs, true));
+        ClientMeter::new(calls, Arc::default(), None, never, None)
     }
 
     fn assert_reported(client: &ClientMeter, line: &str) {

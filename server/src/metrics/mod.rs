@@ -15,6 +15,7 @@ mod memory;
 mod network;
 mod process;
 mod queues;
+mod refused_call;
 mod render;
 mod server;
 mod shard;

@@ -21,6 +21,7 @@ pub(super) struct Stats<'a> {
     pub(super) path: &'a str,
     pub(super) operation: Option<KvOperation>,
     pub(super) remote: Option<SocketAddr>,
+    pub(super) user: Option<&'a str>,
     pub(super) took: Duration,
     /// The request message. The response is empty if the call was refused.
     pub(super) request: &'a Bytes,
@@ -50,6 +51,7 @@ macro_rules! log_stats {
             "start time" = %Timestamp::from(SystemTime::now() - stats.took),
             "time spent" = ?stats.took,
             remote = line.remote,
+            user = stats.user,
             "response type" = stats.path,
             "request count" = line.sizes.request_count,
             "request size" = line.sizes.request_size,
@@ -93,6 +95,8 @@ pub(super) fn warn_of_read(stats: &Stats<'_>, expected: Duration) -> bool {
     tracing::warn!(
         took = ?stats.took,
         "expected-duration" = ?expected,
+        remote = stats.remote.map(|address| address.to_string()),
+        user = stats.user,
         prefix,
         request,
         response = format!("size:{}", stats.response.len()),
@@ -190,6 +194,7 @@ mod tests {
             path: "/etcdserverpb.KV/Range",
             operation: Some(KvOperation::Range),
             remote: None,
+            user: None,
             took: Duration::ZERO,
             request: &request.encode_to_vec().into(),
             response: &response.encode_to_vec(),

@@ -5,7 +5,7 @@
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use keystead_tls::{AcceptedSocket, Handshakes, Socket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -18,6 +18,9 @@ use crate::threads::task::boxed;
 
 /// The pause after a failed accept, when files or memory have run out.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
+
+/// While the limit of connections is reached, a listener warns this often.
+const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Sends accepted connections to a shard.
 pub(super) type Connections = mpsc::UnboundedSender<NewConnection>;
@@ -33,7 +36,11 @@ pub(super) fn start(
     connections: usize,
     stopping: watch::Receiver<bool>,
 ) -> io::Result<JoinHandle<()>> {
-    let permits = Arc::new(Semaphore::new(connections.min(Semaphore::MAX_PERMITS)));
+    let permits = Permits {
+        free: Arc::new(Semaphore::new(connections.min(Semaphore::MAX_PERMITS))),
+        limit: connections,
+        warned: None,
+    };
     thread::spawn("acceptor".to_owned(), move |runtime| {
         runtime.block_on(accept_all(
             ports,
@@ -49,7 +56,7 @@ async fn accept_all(
     ports: Vec<(Bound, Traffic)>,
     shards: Vec<Connections>,
     tls: Option<Arc<Handshakes>>,
-    permits: Arc<Semaphore>,
+    permits: Permits,
     mut stopping: watch::Receiver<bool>,
 ) {
     let mut tasks = JoinSet::new();
@@ -81,7 +88,7 @@ async fn accept(
     traffic: Traffic,
     tls: Option<TlsPort>,
     shards: Vec<Connections>,
-    permits: Arc<Semaphore>,
+    mut permits: Permits,
     mut turn: usize,
 ) {
     let listener = match listener.register() {
@@ -91,8 +98,8 @@ async fn accept(
         }
     };
     let mut pending = JoinSet::new();
-    // The semaphore is never closed.
-    while let Ok(permit) = permits.clone().acquire_owned().await {
+    loop {
+        let permit = permits.take().await;
         match listener.accept().await {
             Ok(socket) => {
                 turn = (turn + 1) % shards.len();
@@ -116,6 +123,30 @@ async fn accept(
                 tokio::time::sleep(EXHAUSTED_PAUSE).await;
             }
         }
+    }
+}
+
+/// Limits the open connections. Each listener has a clone.
+#[derive(Clone)]
+struct Permits {
+    free: Arc<Semaphore>,
+    limit: usize,
+    warned: Option<Instant>,
+}
+
+impl Permits {
+    /// Waits until another connection may be open. The clients that wait see only a timeout, so the log names the cause.
+    async fn take(&mut self) -> OwnedSemaphorePermit {
+        let is_due = |warned: Instant| warned.elapsed() >= LIMIT_WARNING_INTERVAL;
+        if self.free.available_permits() == 0 && self.warned.is_none_or(is_due) {
+            self.warned = Some(Instant::now());
+            tracing::warn!(
+                limit = self.limit,
+                "reached the limit of client connections, so new ones wait: close some, or raise the limit on open files"
+            );
+        }
+        let permit = self.free.clone().acquire_owned().await;
+        permit.expect("the semaphore is never closed")
     }
 }
 

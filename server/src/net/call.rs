@@ -4,6 +4,7 @@
 
 use std::rc::Rc;
 use std::str;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use crate::budget::{GRPC_COPIES, SMALL_ANSWER_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::CallMeter;
 use crate::threads::task::spawn_local;
+use crate::top::ConnectionLoad;
 
 /// What an unsent answer costs in addition to its bytes, for its stream, headers and task.
 const ANSWER_OVERHEAD_BYTES: usize = 1 << 10;
@@ -91,6 +93,18 @@ impl Call {
     /// The path `/service/method` from the request.
     pub fn path(&self) -> &str {
         self.uri.path()
+    }
+
+    /// The counters of the call's connection.
+    pub(crate) fn connection(&self) -> Arc<ConnectionLoad> {
+        self.responder.meter.connection()
+    }
+
+    /// Sets [`Metadata::credential`], from the token or the certificate.
+    pub(crate) fn note_credential(&mut self) {
+        let (metadata, meter) = (&mut self.metadata, &mut self.responder.meter);
+        let (token, common_name) = (metadata.token.as_deref(), metadata.common_name.as_ref());
+        metadata.credential = meter.present(token, common_name);
     }
 
     /// Reads the message of a unary call and passes it to `then`. Usually the message has already
@@ -188,6 +202,11 @@ impl Responder {
         self.backlog.clone()
     }
 
+    /// Notes that the call has granted a lease to its client.
+    pub(crate) fn note_grant(&self, lease: i64) {
+        self.meter.note_grant(lease);
+    }
+
     /// How often the answer is in memory before it is sent.
     pub(crate) fn copies(&self) -> usize {
         if self.is_for_gateway {
@@ -256,13 +275,13 @@ impl Responder {
 
     /// Refuses the call.
     pub fn refuse(mut self, status: &GrpcStatus) {
-        self.meter.end(status.code, &[]);
+        self.meter.end_with(status);
         grpc::refuse(&mut self.respond, status);
     }
 
     /// Refuses a request that is not gRPC, with an HTTP status as well.
     fn refuse_with(mut self, http: StatusCode, status: &GrpcStatus) {
-        self.meter.end(status.code, &[]);
+        self.meter.end_with(status);
         grpc::refuse_with(&mut self.respond, http, status);
     }
 

@@ -2,8 +2,8 @@
 //! with `h2`: in each round, the task collects the calls that have arrived, passes them to the
 //! handler, and then writes everything in one go, so that one write carries many answers.
 //!
-//! A connection ends when the client closes it or stops answering pings, or some time after the
-//! member begins to stop.
+//! A connection ends when the client closes it or stops answering pings, when an operator
+//! disconnects it, or some time after the member begins to stop.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -92,7 +92,11 @@ pub(super) async fn serve(
         client.address,
         limits.budget.clone(),
     ));
-    detect_and_serve(socket, traffic, client, limits, handler, stopping).await;
+    let meter = handler.connected(client.address);
+    tokio::select! {
+        () = detect_and_serve(socket, traffic, client, meter.clone(), limits, handler, stopping) => {}
+        () = meter.disconnected() => {}
+    }
     Ok(())
 }
 
@@ -100,6 +104,7 @@ async fn detect_and_serve(
     socket: ClientSocket,
     traffic: Traffic,
     client: Client,
+    meter: Rc<ClientMeter>,
     limits: Rc<ConnectionLimits>,
     handler: Rc<impl Handler>,
     mut stopping: watch::Receiver<bool>,
@@ -115,7 +120,15 @@ async fn detect_and_serve(
         Ok(Err(_)) => return,
         Err(_) => return rejection::connection(remote, &NO_HANDSHAKE),
     };
-    let services = || loopback(limits.clone(), handler.clone(), stopping.clone());
+    let services = || {
+        loopback(
+            remote,
+            meter.clone(),
+            limits.clone(),
+            handler.clone(),
+            stopping.clone(),
+        )
+    };
     match (protocol, traffic) {
         (Protocol::Http1, Traffic::All | Traffic::Http | Traffic::Metrics) => {
             if let Err(error) =
@@ -136,11 +149,20 @@ async fn detect_and_serve(
                 client: client.clone(),
                 services: services(),
             };
-            serve_http2(socket, client, Some(plain), limits, handler, stopping).await;
+            serve_http2(
+                socket,
+                client,
+                meter,
+                Some(plain),
+                limits,
+                handler,
+                stopping,
+            )
+            .await;
         }
         // As in etcd, HTTP/2 without TLS is only for gRPC.
         (Protocol::Http2, Traffic::All | Traffic::Grpc) => {
-            serve_http2(socket, client, None, limits, handler, stopping).await;
+            serve_http2(socket, client, meter, None, limits, handler, stopping).await;
         }
         // As in etcd, the connection is closed without an answer.
         (Protocol::Http1, Traffic::Grpc) => {
@@ -160,6 +182,8 @@ async fn detect_and_serve(
 
 /// The connection through which the gateway calls the services for one client.
 fn loopback(
+    address: Option<SocketAddr>,
+    meter: Rc<ClientMeter>,
     limits: Rc<ConnectionLimits>,
     handler: Rc<impl Handler>,
     stopping: watch::Receiver<bool>,
@@ -168,10 +192,19 @@ fn loopback(
         let (limits, handler, stopping) = (limits.clone(), handler.clone(), stopping.clone());
         // As in etcd, the common name in a client's certificate does not identify a user here.
         let client = Client {
+            address,
             is_gateway: true,
             ..Client::default()
         };
-        spawn_local(serve_http2(socket, client, None, limits, handler, stopping));
+        spawn_local(serve_http2(
+            socket,
+            client,
+            meter.clone(),
+            None,
+            limits,
+            handler,
+            stopping,
+        ));
     }))
 }
 
@@ -179,6 +212,7 @@ fn loopback(
 async fn serve_http2(
     socket: ClientSocket,
     client: Client,
+    meter: Rc<ClientMeter>,
     plain_http: Option<PlainHttp>,
     limits: Rc<ConnectionLimits>,
     handler: Rc<impl Handler>,
@@ -194,7 +228,15 @@ async fn serve_http2(
         Ok(Err(error)) => return log_if_refused(client.address, &error),
         Err(_) => return rejection::connection(client.address, &NO_HANDSHAKE),
     };
-    let mut connection = Served::new(http, write_buffer, windows, client, limits.clone(), handler);
+    let mut connection = Served::new(
+        http,
+        write_buffer,
+        windows,
+        client,
+        meter,
+        limits.clone(),
+        handler,
+    );
     connection.plain_http = plain_http;
     tokio::select! {
         () = poll_fn(|cx| connection.poll(cx)) => return,
@@ -285,6 +327,7 @@ impl<H: Handler> Served<H> {
         write_buffer: WriteBuffer,
         windows: Rc<StreamWindows>,
         client: Client,
+        meter: Rc<ClientMeter>,
         limits: Rc<ConnectionLimits>,
         handler: Rc<H>,
     ) -> Self {
@@ -299,7 +342,7 @@ impl<H: Handler> Served<H> {
             windows,
             backlog: Backlog::new(limits.budget.clone()),
             limits,
-            meter: handler.connected(client.address),
+            meter,
             handler,
             client,
             plain_http: None,
@@ -409,6 +452,7 @@ impl<H: Handler> Served<H> {
             );
             match call {
                 Ok(mut call) => {
+                    call.metadata.address = self.client.address;
                     if !call.metadata.through_gateway {
                         call.metadata
                             .common_name

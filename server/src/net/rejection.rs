@@ -34,8 +34,8 @@ fn warn(message: &str, remote: Option<SocketAddr>, cause: &dyn Display) {
     );
 }
 
-/// A cause may quote a header of any length.
-fn shorten(text: &str) -> &str {
+/// Cuts a text that a client has chosen, or that quotes one, to a length for the log.
+pub(crate) fn shorten(text: &str) -> &str {
     const MAX_CHARS: usize = 1000;
     let end = text.char_indices().nth(MAX_CHARS);
     end.map_or(text, |(end, _)| &text[..end])

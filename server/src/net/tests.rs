@@ -46,7 +46,7 @@ struct Echo {
 impl Handler for Echo {
     fn connected(&self, remote: Option<SocketAddr>) -> Rc<ClientMeter> {
         let calls = Arc::new(ShardCalls::new(&[], false));
-        ClientMeter::new(calls, remote, WarnAfter::default(), None)
+        ClientMeter::new(calls, Arc::default(), remote, WarnAfter::default(), None)
     }
 
     fn handle(self: &Rc<Self>, call: Call) {

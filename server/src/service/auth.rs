@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use keystead_proto::etcdserverpb::{
     AuthDisableRequest, AuthDisableResponse, AuthEnableRequest, AuthEnableResponse,
     AuthRoleAddRequest, AuthRoleAddResponse, AuthRoleDeleteRequest, AuthRoleDeleteResponse,
@@ -22,6 +23,7 @@ use keystead_proto::internal::{Authenticate, RecordKind};
 use keystead_state::{self as state, Refusal, Reply};
 use prost::Message;
 
+use super::audit;
 use crate::auth::{Caller, NoToken, PasswordError};
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
@@ -85,7 +87,7 @@ impl Auth {
     /// compares again.
     pub(super) async fn authenticate(
         &self,
-        _: &Metadata,
+        metadata: &Metadata,
         request: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, GrpcStatus> {
         let LocalMember {
@@ -98,9 +100,16 @@ impl Auth {
         consensus.read_barrier().await?;
         loop {
             let users = reader.auth();
-            let hash = users.password_hash(&request.name)?;
+            let failed = |cause| audit::failed_login(metadata, &request.name, cause);
+            let hash = users.password_hash(&request.name);
+            let hash = hash.inspect_err(|refusal| match refusal {
+                Refusal::AuthFailed => failed("there is no such user"),
+                Refusal::NoPasswordUser => failed("the user has no password"),
+                _ => {}
+            })?;
             let compared = passwords.verify(request.password.clone(), hash.to_vec());
             if !compared.await.map_err(password_status)? {
+                failed("the password is wrong");
                 return Err(Refusal::AuthFailed.into());
             }
             let login = Authenticate {
@@ -136,7 +145,9 @@ impl Auth {
         if !request.options.is_some_and(|options| options.no_password) {
             request.hashed_password = self.hash(password).await?;
         }
-        let header = self.propose(&caller, RecordKind::UserAdd, &request).await?;
+        let header = self
+            .propose(metadata, &caller, RecordKind::UserAdd, &request)
+            .await?;
         Ok(AuthUserAddResponse { header })
     }
 
@@ -184,7 +195,7 @@ impl Auth {
             request.hashed_password = self.hash(password).await?;
         }
         let kind = RecordKind::UserChangePassword;
-        let header = self.propose(&caller, kind, &request).await?;
+        let header = self.propose(metadata, &caller, kind, &request).await?;
         Ok(AuthUserChangePasswordResponse { header })
     }
 
@@ -282,17 +293,22 @@ impl Auth {
         request: &impl Message,
     ) -> Result<Option<ResponseHeader>, GrpcStatus> {
         let caller = self.member.caller(metadata).await?;
-        self.propose(&caller, kind, request).await
+        self.propose(metadata, &caller, kind, request).await
     }
 
     async fn propose(
         &self,
+        metadata: &Metadata,
         caller: &Caller,
         kind: RecordKind,
         request: &impl Message,
     ) -> Result<Option<ResponseHeader>, GrpcStatus> {
-        let payload = request.encode_to_vec().into();
-        match self.member.propose_for(caller, kind, payload).await? {
+        let payload = Bytes::from(request.encode_to_vec());
+        let audited = audit::Change::of_auth(metadata, kind, payload.clone());
+        let outcome = self.member.propose_for(caller, kind, payload).await;
+        let outcome = outcome.map_err(GrpcStatus::from);
+        audited.end(&outcome);
+        match outcome? {
             Reply::Done { revision } => Ok(Some(self.member.headers.at(revision))),
             other => Err(GrpcStatus::mismatched(&other)),
         }

@@ -11,6 +11,7 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_raft::MemberChange;
 
+use super::audit;
 use crate::cluster::member_changes;
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
@@ -57,7 +58,9 @@ impl Cluster {
             is_learner: request.is_learner,
             ..Member::default()
         };
-        let members = self.change(MemberChange::Add(added.clone())).await?;
+        let members = self
+            .change(metadata, MemberChange::Add(added.clone()))
+            .await?;
         Ok(MemberAddResponse {
             header: self.header(),
             member: Some(added),
@@ -72,7 +75,7 @@ impl Cluster {
     ) -> Result<MemberRemoveResponse, GrpcStatus> {
         self.require_root(metadata).await?;
         let removal = MemberChange::Remove(request.id);
-        let members = self.change(removal).await?;
+        let members = self.change(metadata, removal).await?;
         let header = self.header();
         Ok(MemberRemoveResponse { header, members })
     }
@@ -87,7 +90,7 @@ impl Cluster {
             id: request.id,
             peer_urls: peer_urls::checked(&request.peer_urls)?,
         };
-        let members = self.change(update).await?;
+        let members = self.change(metadata, update).await?;
         let header = self.header();
         Ok(MemberUpdateResponse { header, members })
     }
@@ -99,7 +102,7 @@ impl Cluster {
     ) -> Result<MemberPromoteResponse, GrpcStatus> {
         self.require_root(metadata).await?;
         let promotion = MemberChange::Promote(request.id);
-        let members = self.change(promotion).await?;
+        let members = self.change(metadata, promotion).await?;
         let header = self.header();
         Ok(MemberPromoteResponse { header, members })
     }
@@ -114,8 +117,15 @@ impl Cluster {
         Ok(())
     }
 
-    async fn change(&self, change: MemberChange) -> Result<Vec<Member>, GrpcStatus> {
-        member_changes::change(&self.local, change).await
+    async fn change(
+        &self,
+        metadata: &Metadata,
+        change: MemberChange,
+    ) -> Result<Vec<Member>, GrpcStatus> {
+        let audited = audit::Change::of_members(metadata, &change);
+        let outcome = member_changes::change(&self.local, change).await;
+        audited.end(&outcome);
+        outcome
     }
 }
 

@@ -28,6 +28,7 @@ use crate::net::grpc::{Incoming, Metadata, Outgoing, framed};
 use crate::net::{Call, Responder};
 use crate::standby::cluster_role::{Needs, RoleMonitor};
 use crate::threads::task::spawn_local;
+use crate::top::RenewedLeases;
 
 /// How much of the storage quota a lease uses, as in etcd.
 const LEASE_COST_BYTES: u64 = 64;
@@ -213,8 +214,12 @@ impl Lease {
         incoming: &mut Incoming,
         outgoing: &mut Outgoing,
     ) -> GrpcStatus {
+        let renewed = outgoing.meter().connection().begin_renewals();
         loop {
-            let more = match self.renew_pending(metadata, incoming, outgoing).await {
+            let more = match self
+                .renew_pending(metadata, incoming, outgoing, &renewed)
+                .await
+            {
                 Ok(more) => more,
                 Err(status) => return status,
             };
@@ -234,13 +239,18 @@ impl Lease {
         metadata: &Metadata,
         incoming: &mut Incoming,
         outgoing: &mut Outgoing,
+        renewed: &RenewedLeases,
     ) -> Result<bool, GrpcStatus> {
         let mut next = incoming.message().await?;
         for unsent in 1.. {
             let Some(message) = next else {
                 return Ok(false);
             };
-            outgoing.push_message(&self.renew(metadata, &message).await?);
+            let answer = self.renew(metadata, &message).await?;
+            if answer.ttl > 0 {
+                renewed.note(answer.id, |id| self.member.reader.lease(id).is_some());
+            }
+            outgoing.push_message(&answer);
             if unsent == MAX_UNSENT_ANSWERS {
                 break;
             }

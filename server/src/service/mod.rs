@@ -2,6 +2,7 @@
 //! has a file of its own. Services only translate requests; the replicated state executes them.
 
 mod admission;
+mod audit;
 mod auth;
 mod budgeted_read;
 mod client_requests;
@@ -22,6 +23,7 @@ mod routes;
 mod snapshot_stream;
 mod store_reads;
 mod stream_monitor;
+mod top;
 mod unary;
 mod waiting_call;
 mod watch;
@@ -49,6 +51,7 @@ use crate::net::grpc::Metadata;
 use crate::net::{Call, Handler, HttpRequest, Responder, ResponseBody};
 use crate::rpc::Streaming;
 use crate::threads::task::spawn_local;
+use crate::top::ShardLoad;
 use crate::watch::{Hub, HubQueue, Limits, StoredHistory};
 
 use admission::Admission;
@@ -64,12 +67,15 @@ use replication::Replication;
 use routes::Route;
 pub(crate) use routes::rpcs;
 use stream_monitor::StreamMonitor;
+use top::Top;
 use watch::Watch;
 
 /// The services of one shard.
 pub struct Services {
     member: Arc<LocalMember>,
     metrics: Arc<ShardMetrics>,
+    load: Arc<ShardLoad>,
+    top: Top,
     admission: Admission,
     kv: Kv,
     watch: Watch,
@@ -83,13 +89,14 @@ pub struct Services {
 }
 
 impl Services {
-    /// Starts the services on the current thread, which must be the shard's. `hub_queue` and
-    /// `metrics` are those of this shard.
+    /// Starts the services on the current thread, which must be the shard's. `hub_queue`,
+    /// `metrics` and `load` are those of this shard.
     pub(crate) fn start(
         member: &Arc<LocalMember>,
         lessor: &Arc<Lessor>,
         hub_queue: Arc<HubQueue>,
         metrics: Arc<ShardMetrics>,
+        load: Arc<ShardLoad>,
     ) -> Self {
         let proposals = Proposals::start(member.clone(), metrics.clone());
         let stream_monitor = StreamMonitor::start(member.clone());
@@ -113,6 +120,8 @@ impl Services {
             maintenance: Maintenance::new(member.clone()),
             replication: Replication::new(member.clone()),
             metrics,
+            load,
+            top: Top::new(member.clone()),
             member: member.clone(),
         }
     }
@@ -122,10 +131,13 @@ impl Handler for Services {
     fn connected(&self, remote: Option<SocketAddr>) -> Rc<ClientMeter> {
         let warn_after = self.member.config.warn_after;
         let traces = self.member.traces.clone();
-        ClientMeter::new(self.metrics.calls.clone(), remote, warn_after, traces)
+        let (calls, load) = (self.metrics.calls.clone(), self.load.clone());
+        ClientMeter::new(calls, load, remote, warn_after, traces)
     }
 
     fn handle(self: &Rc<Self>, mut call: Call) {
+        call.note_credential();
+        self.member.name_user(&call.metadata);
         let route = routes::find(call.path());
         if let Err(status) = self.check(route, &call) {
             return call.refuse(&status);

@@ -7,6 +7,7 @@ use super::auth::Auth;
 use super::cluster::Cluster;
 use super::maintenance::Maintenance;
 use super::replication::Replication;
+use super::top::Top;
 use super::unary::serve;
 use super::{Services, health, range_stream, replication, snapshot_stream};
 use crate::net::Call;
@@ -151,6 +152,13 @@ static ROUTES: &[Route] = &[
     unary("/keystead.replication.Replication/HandOver", |s, call| serve(call, &s.replication, Replication::hand_over))
         .any_role(),
 
+    unary("/keystead.top.Top/Load", |s, call| serve(call, &s.top, Top::load))
+        .gateway(&["keystead/top/load"]).on_learners().any_role(),
+    unary("/keystead.top.Top/Space", |s, call| serve(call, &s.top, Top::space))
+        .gateway(&["keystead/top/space"]).on_learners().any_role(),
+    unary("/keystead.top.Top/Disconnect", |s, call| s.top.disconnect(call))
+        .gateway(&["keystead/top/disconnect"]).on_learners().any_role(),
+
     unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).any_role(),
     server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).any_role(),
 ];
@@ -268,8 +276,8 @@ mod tests {
                 declared += 1;
             }
         }
-        let of_etcd = rpcs().filter(|rpc| !rpc.path.starts_with("/keystead."));
-        assert_eq!(of_etcd.count(), declared);
+        let public = rpcs().filter(|rpc| !rpc.path.starts_with("/keystead.replication."));
+        assert_eq!(public.count(), declared);
     }
 
     #[test]

@@ -39,6 +39,7 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
             return responder.refuse(&status);
         }
         spawn_local(async move {
+            let user_deleted = member.user_deleted(&metadata);
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
             let (snapshot, _turn) = match waiting.wait(take(&member, &metadata)).await {
                 Ok(taken) => taken,
@@ -47,7 +48,11 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
             let Ok(mut outgoing) = waiting.responder.open() else {
                 return;
             };
-            match send(&member, snapshot, &mut outgoing).await {
+            let sent = tokio::select! {
+                sent = send(&member, snapshot, &mut outgoing) => sent,
+                refusal = user_deleted => Err(refusal.into()),
+            };
+            match sent {
                 Ok(()) => outgoing.finish(GrpcStatus::OK),
                 Err(status) => outgoing.finish(status),
             }

@@ -1,5 +1,5 @@
-//! Ends streams that would otherwise run for ever: when the member stops, or when the leader is
-//! missing and the client requires one. One task per shard monitors this for all streams.
+//! Ends streams that would otherwise run for ever: when the member stops, when their user is deleted, or
+//! when the leader is missing and the client requires one. One task per shard monitors the leader for all streams.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const LEADERLESS_ELECTIONS: u32 = 3;
 
 /// Tells the streams of a shard when to end.
 pub(super) struct StreamMonitor {
-    stopping: watch::Receiver<bool>,
+    member: Arc<LocalMember>,
     /// Notified each time the leader has been missing for that long.
     leaderless: watch::Sender<()>,
 }
@@ -27,7 +27,7 @@ impl StreamMonitor {
     /// Starts the monitoring task. It runs as long as the shard's runtime.
     pub(super) fn start(member: Arc<LocalMember>) -> Rc<Self> {
         let stream_monitor = Rc::new(Self {
-            stopping: member.stopping.clone(),
+            member: member.clone(),
             leaderless: watch::Sender::new(()),
         });
         spawn_local(stream_monitor.clone().monitor(member));
@@ -36,11 +36,12 @@ impl StreamMonitor {
 
     /// Waits until a stream must end, and returns the status to end it with.
     pub(super) async fn ended(&self, metadata: &Metadata) -> GrpcStatus {
-        let mut stopping = self.stopping.clone();
+        let mut stopping = self.member.stopping.clone();
         let mut leaderless = self.leaderless.subscribe();
         let refusal = tokio::select! {
             _ = stopping.wait_for(|stopping| *stopping) => Refusal::Stopped,
             _ = leaderless.changed(), if metadata.require_leader => Refusal::NoLeader,
+            refusal = self.member.user_deleted(metadata) => refusal,
         };
         refusal.into()
     }

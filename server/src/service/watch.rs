@@ -73,9 +73,11 @@ impl Watch {
             writable: true,
             progress: progress_ticks(self.member.config.watch_progress_interval),
         };
+        // The monitor comes first, so that a deleted user gets no later event.
         let status = tokio::select! {
-            status = session.run() => status,
+            biased;
             status = self.stream_monitor.ended(&metadata) => status,
+            status = session.run() => status,
             refusal = role.ended() => GrpcStatus::reopen(refusal),
         };
         session.outgoing.finish(status);
@@ -110,6 +112,7 @@ enum Step {
 impl Session {
     async fn run(&mut self) -> GrpcStatus {
         loop {
+            self.outgoing.meter().set_watches(self.stream.watchers());
             match poll_fn(|cx| self.poll_step(cx)).await {
                 Step::Request(message) => {
                     if let Err(status) = self.take_request(&message).await {
@@ -186,7 +189,7 @@ impl Session {
         })
     }
 
-    async fn take_request(&self, message: &Bytes) -> Result<(), GrpcStatus> {
+    async fn take_request(&mut self, message: &Bytes) -> Result<(), GrpcStatus> {
         match decode_in_stream::<WatchRequest>(message)?.request_union {
             Some(RequestUnion::CreateRequest(request)) => match self.permit(&request).await {
                 Ok(()) => self.stream.create(&create(&request)).await,
@@ -195,7 +198,11 @@ impl Session {
                     return Err(GrpcStatus::reopen(refusal));
                 }
                 Err(refusal) => {
-                    let reason = reason(&refusal).ok_or(refusal)?;
+                    let (reason, status) = (reason(&refusal), GrpcStatus::from(refusal));
+                    let Some(reason) = reason else {
+                        return Err(status);
+                    };
+                    self.outgoing.meter().refuse_watcher(&request.key, &status);
                     self.stream.refuse(reason).await;
                 }
             },

@@ -59,6 +59,12 @@ impl<H: History> Stream<H> {
         self.hub.core.borrow_mut().tick(self.slot);
     }
 
+    /// The number of the stream's watchers.
+    pub fn watchers(&self) -> usize {
+        let core = self.hub.core.borrow();
+        core.streams[self.slot as usize].watchers.len()
+    }
+
     /// Whether the stream has room for the answer to another request. The service stops reading
     /// requests from a client that does not read its answers.
     pub fn has_room(&self) -> bool {

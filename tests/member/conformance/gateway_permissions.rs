@@ -192,6 +192,7 @@ fn every_method_of_etcd_is_called() {
     let methods: BTreeSet<String> = files
         .file
         .iter()
+        .filter(|file| file.name().starts_with("etcd/"))
         .flat_map(|file| &file.service)
         .filter(|service| service.name() != "Health")
         .flat_map(|service| {

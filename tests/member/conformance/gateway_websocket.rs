@@ -211,6 +211,17 @@ async fn foreign_pages_and_large_messages_are_refused_and_idle_sockets_end_with_
     let address = s.server().address();
     let foreign = handshake("/v3/watch", &[("origin", "http://b.example")]);
     assert!(http(address, foreign, "").await.head().starts_with("403 "));
+    // A browser sends such a POST without asking first.
+    for (origin, status) in [
+        ("http://b.example", "403 "),
+        ("http://a.example:81", "200 "),
+    ] {
+        let put = Request::post("/v3/kv/put").header("origin", origin);
+        let answer = http(address, put, r#"{"key":"YQ=="}"#).await;
+        assert!(answer.head().starts_with(status), "{origin}");
+    }
+    let read = post(address, "/v3/kv/range", r#"{"key":"YQ=="}"#).await;
+    assert!(read.text().await.contains(r#""version":"1""#));
 
     let mut large = open(s, "/v3/watch", &[("origin", "http://a.example:81")]).await;
     // The head of a masked text frame of 8 MiB.

@@ -123,7 +123,7 @@ async fn malformed_request_bodies_get_the_same_errors() {
 async fn every_method_refuses_an_invalid_message_with_the_same_error() {
     let api = FileDescriptorSet::decode(keystead_proto::DESCRIPTORS).expect("valid descriptors");
     let mut paths = Vec::new();
-    for file in &api.file {
+    for file in api.file.iter().filter(|it| it.name().starts_with("etcd/")) {
         for service in &file.service {
             let names = service.method.iter().map(|method| method.name());
             // etcd 3.6 has no RangeStream.

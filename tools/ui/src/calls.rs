@@ -13,13 +13,22 @@ use prost_reflect::MethodDescriptor;
 use crate::refusal::Refusal;
 
 /// The path of a member's status.
-pub(crate) const STATUS: &str = "/v3/maintenance/status";
+const STATUS: &str = "/v3/maintenance/status";
 
 /// The only method that can change keys. The page makes all its changes conditional.
 const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// The release of a lock needs a lease.
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
+
+/// The paths whose answers differ between members.
+pub(crate) const OF_ONE_MEMBER: [&str; 3] = [
+    STATUS,
+    "/v3/keystead/top/load",
+    "/v3/keystead/top/disconnect",
+];
+
+const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
 
 /// The path in the gateway, and the gRPC method. Nothing else is passed on.
 #[rustfmt::skip]
@@ -31,6 +40,9 @@ const CALLS: &[(&str, &str)] = &[
     ("/v3/lease/timetolive",    "/etcdserverpb.Lease/LeaseTimeToLive"),
     ("/v3/cluster/member/list", "/etcdserverpb.Cluster/MemberList"),
     (STATUS,                    "/etcdserverpb.Maintenance/Status"),
+    ("/v3/keystead/top/load",            "/keystead.top.Top/Load"),
+    ("/v3/keystead/top/space",           "/keystead.top.Top/Space"),
+    ("/v3/keystead/top/disconnect",      DISCONNECT),
     ("/v3/auth/authenticate",   "/etcdserverpb.Auth/Authenticate"),
     ("/v3/auth/status",         "/etcdserverpb.Auth/AuthStatus"),
     ("/v3/auth/user/list",      "/etcdserverpb.Auth/UserList"),
@@ -55,7 +67,7 @@ impl Call {
         // This judges the same bytes that the cluster gets.
         let changes = match method {
             TXN => !only_reads(&TxnRequest::decode(request.clone()).map_err(Refusal::invalid)?),
-            method => method == GRANT,
+            method => method == GRANT || method == DISCONNECT,
         };
         if changes && !allows_changes {
             let message = "keystead ui changes nothing unless it is started with --allow-changes";
@@ -123,6 +135,7 @@ mod tests {
             ),
             ("/v3/kv/txn", nested),
             ("/v3/lease/grant", r#"{"TTL":5}"#),
+            ("/v3/keystead/top/disconnect", r#"{"user":"a"}"#),
         ] {
             let call = |allowed| Call::new(path, json.as_bytes(), allowed);
             let refusal = |allowed| call(allowed).err().map(|it| it.code);

@@ -103,7 +103,7 @@ impl Routes {
         let member = self.members.find(id, token(head));
         match head.method {
             Method::GET if path == "/metrics" => member.await?.metrics().await,
-            Method::POST if path == calls::STATUS => {
+            Method::POST if calls::OF_ONE_MEMBER.contains(&path) => {
                 self.call(&member.await?.client, path, head, body).await
             }
             _ => Err(Refusal::not_served()),

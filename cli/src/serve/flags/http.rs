@@ -12,7 +12,7 @@ pub const FLAGS: &[Flag] = &[
         "cors",
         Kind::Text,
         "*",
-        "Origins whose web pages may read answers over HTTP, as URLs with ports, comma-separated",
+        "Origins whose web pages may call the member over HTTP, as URLs with ports, comma-separated",
     ),
     flag(
         "host-whitelist",

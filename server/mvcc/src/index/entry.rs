@@ -144,6 +144,14 @@ impl Entry {
         true
     }
 
+    /// The versions from `first` on, oldest first.
+    pub fn versions_from(&self, first: Revision) -> impl Iterator<Item = Version> + '_ {
+        let older = self.packed_older();
+        let skipped = older.partition_point(|version| version.unpack().revision < first);
+        let head = Some(self.head()).filter(|head| head.revision >= first);
+        older[skipped..].iter().map(|it| it.unpack()).chain(head)
+    }
+
     /// The memory that the entry has allocated.
     pub fn heap_bytes(&self) -> usize {
         self.rare.as_ref().map_or(0, |rare| {

@@ -18,6 +18,7 @@ mod packed_keys;
 mod range;
 mod scan;
 mod tree;
+mod versions;
 
 use self::change_log::{Change, ChangeLog};
 use self::entry::Entry;
@@ -26,6 +27,7 @@ use crate::revision::{Meta, Revision};
 
 pub use self::checkpoint::{Checkpoint, read_checkpoint};
 pub use self::range::{Cursor, KeyRange};
+pub use self::versions::KeyVersion;
 
 /// The index with the node size that the store uses.
 ///

@@ -177,6 +177,7 @@ impl<'a> PageTree<'a> {
             for node in self.nodes(leaf.page, LEAF_PAGE, buffer)? {
                 let is_wanted = |span: &Span| span.contains(&node.revision);
                 if number(node.header, 4, 2)? & OVERFLOW_NODE == 0
+                    || most_pages == 0
                     || !leaf.spans.iter().any(is_wanted)
                 {
                     continue;

@@ -39,6 +39,11 @@ pub(crate) fn removals(tree: Option<PageTree<'_>>, revisions: &[Revision]) {
     scattered(tree, revisions, 1);
 }
 
+/// Asks for the pages that have the sizes of the rows of `revisions`.
+pub(crate) fn sizes(tree: Option<PageTree<'_>>, revisions: &[Revision]) {
+    scattered(tree, revisions, 0);
+}
+
 fn scattered(tree: Option<PageTree<'_>>, revisions: &[Revision], pages_per_row: u64) {
     let mut spans: Vec<_> = revisions.iter().map(|&it| it..=it).collect();
     spans.sort_unstable_by_key(|span| *span.start());

@@ -13,3 +13,4 @@ mod power_loss;
 mod random_programs;
 mod steps;
 mod threads;
+mod version_sizes;

@@ -22,7 +22,7 @@ const PARALLEL_CALLS = 3;
 /** A call that failed. */
 export class CallError extends Error {
   /**
-   * @param {"unavailable" | "login" | "denied" | "compacted" | "too large" | "role" | "refused"} kind
+   * @param {"unavailable" | "login" | "denied" | "compacted" | "too large" | "role" | "unsupported" | "refused"} kind
    * @param {string} message
    */
   constructor(kind, message) {
@@ -181,6 +181,8 @@ function refusal(status, body) {
   if (message.includes("larger than max")) return new CallError("too large", message);
   // Without a message, the refusal comes from a guard or a proxy, and not from the user's roles.
   if (status === 403 && told) return new CallError("denied", message);
+  // etcd and older releases lack Keystead's own calls.
+  if (status === 501 || (status === 404 && told === "Not Found")) return new CallError("unsupported", message);
   // After a cancellation (499), a timeout or an error of the server, a write may have been applied.
   return new CallError(status >= 499 || status === 408 ? "unavailable" : "refused", message);
 }

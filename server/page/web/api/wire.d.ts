@@ -47,6 +47,37 @@ export interface StatusResponse {
   errors?: string[];
 }
 
+export interface LoadResponse {
+  member_id?: string;
+  window_ms?: string;
+  clients?: {
+    host?: string;
+    port?: number;
+    user?: string;
+    program?: string;
+    connections?: string;
+    calls?: string;
+    errors?: string;
+    received_bytes?: string;
+    sent_bytes?: string;
+    watches?: string;
+    granted_leases?: string;
+    renewed_leases?: string;
+  }[];
+  paths?: { path?: string; reads?: string; writes?: string; bytes?: string }[];
+}
+
+export interface Usage {
+  path?: string;
+  is_folder?: boolean;
+  keys?: string;
+  current_bytes?: string;
+  versions?: string;
+  history_bytes?: string;
+  mostly?: string;
+  mostly_bytes?: string;
+}
+
 /** The answer for each path below `/v3/`. */
 export interface Answers {
   "kv/range": RangeResponse;
@@ -62,6 +93,16 @@ export interface Answers {
     members?: { ID: string; name?: string; clientURLs?: string[]; peerURLs?: string[]; isLearner?: boolean }[];
   };
   "maintenance/status": StatusResponse;
+  "keystead/top/load": LoadResponse;
+  "keystead/top/space": {
+    done?: boolean;
+    total?: Usage;
+    children?: Usage[];
+    age_ms?: string;
+    used_bytes?: string;
+    quota_bytes?: string;
+  };
+  "keystead/top/disconnect": { connections?: string };
   "auth/status": { enabled?: boolean; authRevision?: string };
   "auth/authenticate": { token: string };
   "auth/user/list": { users?: string[] };

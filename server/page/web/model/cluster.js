@@ -132,7 +132,7 @@ async function ask(context, member, before, signal) {
  * @param {Context} context
  * @param {Member} member
  */
-function basesOf({ server, origins = [] }, { id, urls }) {
+export function basesOf({ server, origins = [] }, { id, urls }) {
   if (server === "command") return [`../members/${id}/`];
   return urls.flatMap((url) => {
     if (!URL.canParse(url)) return [];

@@ -1,5 +1,5 @@
-// Measures which children of a prefix take the space. The API tells the size of a value only by sending it, so this
-// reads all current values. Their history is not counted.
+// Measures which children of a prefix take the space, where no member does. etcd's API tells the size of a value only
+// by sending it, so this reads all current values. Their history is not counted.
 
 import { Pager } from "../api/pager.js";
 import { prefixRange, within } from "../api/ranges.js";

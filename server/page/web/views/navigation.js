@@ -28,6 +28,7 @@ export const VIEWS = [
   { id: "jobs", title: "Jobs", iconName: "job", load: async () => (await import("./jobs.js")).jobsView },
   { id: "leases", title: "Leases", iconName: "lease", load: async () => (await import("./leases.js")).leasesView },
   { id: "users", title: "Users", iconName: "user", load: async () => (await import("./users.js")).usersView },
+  { id: "top", title: "Top", iconName: "top", load: async () => (await import("./top.js")).topView },
 ];
 
 /** @param {View} view */

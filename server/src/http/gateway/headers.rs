@@ -4,7 +4,7 @@
 use std::str;
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 
 use crate::error::{Code, GrpcStatus};
@@ -45,6 +45,9 @@ pub(super) fn for_grpc(method: &str, given: &HeaderMap) -> Result<Request<()>, G
             return Err(GrpcStatus::new(Code::InvalidArgument, text));
         }
         headers.insert(TIMEOUT, timeout.clone());
+    }
+    if let Some(program) = given.get(USER_AGENT) {
+        headers.insert(USER_AGENT, program.clone());
     }
     for value in given.get_all(AUTHORIZATION) {
         headers.append(AUTHORIZATION, value.clone());

@@ -5,6 +5,7 @@ mod incoming;
 mod outgoing;
 
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use prost::Message;
 
 pub(crate) use super::deframer::PREFIX_BYTES;
+use crate::auth::Credential;
 use crate::error::{Code, GrpcStatus};
 pub use incoming::Incoming;
 pub(super) use outgoing::answer;
@@ -39,11 +41,22 @@ pub struct Metadata {
     pub timeout: Option<Duration>,
     /// The header `token`, or else `authorization`.
     pub token: Option<Box<str>>,
+    /// Remembers whose token or certificate this is. None if the call has neither.
+    pub credential: Option<Arc<Credential>>,
     /// Whether an HTTP gateway has forwarded the request of one of its clients.
     pub through_gateway: bool,
     /// The common name in the client's verified certificate. None without a certificate, and for a
     /// request [through a gateway](Self::through_gateway), because the certificate is the gateway's.
     pub common_name: Option<Arc<str>>,
+    /// The client's address, also if the member's own gateway makes the call. None for a Unix socket.
+    pub address: Option<SocketAddr>,
+}
+
+impl Metadata {
+    /// The name of the user or in the certificate, as far as it is known. It is for the log, and proves no permission.
+    pub(crate) fn user(&self) -> Option<&str> {
+        Some(self.credential.as_ref()?.user()?)
+    }
 }
 
 /// Refuses a call before anything was sent: the answer has only headers.

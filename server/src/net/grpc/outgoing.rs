@@ -69,6 +69,11 @@ impl Outgoing {
         Self { meter, ..self }
     }
 
+    /// The meter of the call.
+    pub(crate) fn meter(&mut self) -> &mut CallMeter {
+        &mut self.meter
+    }
+
     /// Says that the messages count in `pool`. If the client stalls while that is short, the stream is reset, and
     /// [`Outgoing::ready`] fails.
     pub fn holds_memory_of(&mut self, pool: &Pool) {
@@ -225,7 +230,7 @@ impl Outgoing {
     }
 
     fn send_status(mut self, status: &GrpcStatus) {
-        self.meter.end(status.code, &[]);
+        self.meter.end_with(status);
         let _gone = self.stream.send_trailers(trailers(status));
     }
 

@@ -58,6 +58,11 @@ impl Auth {
         self.revision
     }
 
+    /// Whether a user with this name exists.
+    pub fn has_user(&self, name: &str) -> bool {
+        self.users.contains_key(name)
+    }
+
     /// Refuses a caller without a user.
     ///
     /// # Errors

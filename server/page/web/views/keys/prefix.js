@@ -1,14 +1,17 @@
 // A prefix: how many keys it has, and which of its children take the space.
 
+import { prefixRange } from "../../api/ranges.js";
 import { h } from "../../dom/element.js";
 import { follow, perform } from "../../dom/live.js";
 import { printable } from "../../formats/bytes.js";
 import { count, number, percent, size } from "../../formats/units.js";
+import { spaceSource } from "../../model/space.js";
 import { countSource } from "../../model/tree.js";
 import { Usage, usageSource } from "../../model/usage.js";
 import { changeButton } from "../../widgets/changes.js";
 import { childHref } from "../../widgets/links.js";
 import { empty, failure, loaded } from "../../widgets/notice.js";
+import { spaceReport } from "../../widgets/space.js";
 import { bar, facts, table } from "../../widgets/table.js";
 import { confirmPrefixDeletion } from "./deletion.js";
 import { pathHeader } from "./path.js";
@@ -20,6 +23,10 @@ import { pathHeader } from "./path.js";
 /** A prefix with more keys is measured only when the user asks for it. */
 const SMALL_KEYS = 1000;
 
+const WITHOUT_HISTORY =
+  "Sizes count only current keys and values, and their history may take far more. " +
+  "Only a current Keystead measures that, for a user who may read the whole prefix.";
+
 /**
  * @param {Range[]} readable
  * @param {Bytes} prefix
@@ -27,6 +34,9 @@ const SMALL_KEYS = 1000;
  */
 export function prefixPanel(readable, prefix, isLimited) {
   const live = follow(`count ${prefix}`, countSource(readable, prefix));
+  const { start, end } = prefixRange(prefix);
+  const readsAll = readable.some((range) => range.start <= start && range.end >= end);
+  const space = readsAll ? follow(`space ${prefix}`, spaceSource(prefix)) : undefined;
   const canDelete = prefix !== "" && Boolean(live.value?.total);
   const remove = canDelete && changeButton("Delete prefix", () => confirmPrefixDeletion(prefix), { isDangerous: true });
   return h(
@@ -36,7 +46,8 @@ export function prefixPanel(readable, prefix, isLimited) {
     loaded(live, ({ total }) => {
       if (total === 0 && isLimited)
         return empty("key", "This user sees no key here", "There may be keys that they have no permission to read.");
-      if (total === 0) {
+      // Deleted keys take space too.
+      if (total === 0 && !space?.value?.total.bytes) {
         const title = prefix ? "No key has this prefix" : "There are no keys";
         return empty(
           "key",
@@ -45,6 +56,7 @@ export function prefixPanel(readable, prefix, isLimited) {
           prefix ? undefined : "keystead put greeting hello",
         );
       }
+      if (space && space.value !== null) return loaded(space, (value) => value !== null && spaceReport(prefix, value));
       if (total > SMALL_KEYS) return largePrefix(readable, prefix, total);
       return loaded(follow(`usage ${prefix}`, usageSource(readable, prefix)), (usage) => report(prefix, total, usage));
     }),
@@ -109,6 +121,6 @@ function report(prefix, total, usage, ...state) {
         { title: "Size", type: "number", cell: ({ bytes }) => size(bytes) },
       ]),
     ),
-    h("p.footnote", others, "Sizes count current keys and values. Their history takes more, until it is compacted."),
+    h("p.footnote", others, WITHOUT_HISTORY),
   ];
 }

@@ -1,0 +1,78 @@
+//! `top disconnect`: closes the connections of a client at all members.
+
+use std::net::{IpAddr, SocketAddr};
+
+use clap::{ArgGroup, Args};
+use futures::future::join_all;
+use keystead_proto::top::{DisconnectRequest, DisconnectResponse};
+
+use super::members::{Answers, Member};
+use crate::command_error::{CommandError, Exit, Result};
+use crate::context::Context;
+use crate::terminal::report;
+
+const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
+
+/// Closes the connections of a client at all members
+#[derive(Args)]
+#[command(
+    group = ArgGroup::new("client").args(["address", "of_user"]).required(true).multiple(true),
+    after_help = "\
+Most clients connect again at once. To keep one out, delete its user: `keystead user delete NAME`.
+
+Example: keystead top disconnect 10.0.0.7 --of-user billing"
+)]
+pub(super) struct Disconnect {
+    /// The client's IP address, with or without a port, as `keystead top` shows it
+    #[arg(value_parser = parse_address)]
+    address: Option<(String, u16)>,
+    /// Only the connections of this user
+    #[arg(long, value_name = "NAME")]
+    of_user: Option<String>,
+    /// Only the connections of this program
+    #[arg(long, value_name = "NAME")]
+    of_program: Option<String>,
+}
+
+impl Disconnect {
+    pub(super) async fn run(self, context: &Context, members: &[Member]) -> Result<()> {
+        let (host, port) = self.address.unwrap_or_default();
+        let request = DisconnectRequest {
+            host,
+            port: port.into(),
+            user: self.of_user.unwrap_or_default(),
+            program: self.of_program.unwrap_or_default(),
+        };
+        let calls = members
+            .iter()
+            .map(|member| member.read::<DisconnectResponse>(DISCONNECT, &request));
+        let Answers { answered, missing } = Answers::of(members, join_all(calls).await)?;
+        let connections = answered.iter().map(|(_, it)| it.connections).sum();
+        context.printer.print_disconnected(connections)?;
+        missing.iter().for_each(|sentence| report(sentence));
+        match (connections, missing.is_empty()) {
+            (_, false) => Err(CommandError::already_reported()),
+            (0, true) => {
+                let message = "no connection matches; `keystead top --connections` lists them";
+                Err(CommandError::new(Exit::Error, message))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns the host, and the port or 0.
+fn parse_address(text: &str) -> Result<(String, u16), &'static str> {
+    if text == "@" {
+        return Ok((text.to_owned(), 0));
+    }
+    if let Ok(address) = text.parse::<SocketAddr>() {
+        return Ok((address.ip().to_string(), address.port()));
+    }
+    match text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(host) => Ok((host.to_string(), 0)),
+        Err(_) => {
+            Err("give an IP address such as 10.0.0.7 or 10.0.0.7:51234, or a user with --of-user")
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! Reaches each member of the cluster by itself, and explains why one has not answered. The user's endpoints come first,
+//! because they also work through a tunnel.
+
+use std::collections::{BTreeMap, HashMap};
+
+use futures::future::join_all;
+use keystead_client::relay::Relay;
+use keystead_client::{CallOptions, Client, ConnectOptions, Kind};
+use prost::Message;
+
+use crate::command_error::{CommandError, Exit, Result};
+use crate::context::Context;
+
+/// What a user of etcd can do instead.
+const WITHOUT_TOP: &str = "`keystead endpoint status` shows the size of the store, `keystead ui` that of each prefix \
+                           without its history, and /metrics the calls of each method";
+
+/// Keeps a connection to each address.
+pub(super) struct Members<'a> {
+    context: &'a Context,
+    clients: HashMap<String, Client>,
+}
+
+/// A member, and its client or why there is none.
+pub(super) struct Member {
+    pub(super) name: String,
+    client: Result<Client, Failure>,
+}
+
+/// Why a member has given no answer.
+#[derive(Clone)]
+pub(super) struct Failure {
+    pub(super) message: String,
+    /// None if no call was made.
+    error: Option<keystead_client::Error>,
+}
+
+/// The outcomes of a call to each member.
+pub(super) struct Answers<'a, A> {
+    pub(super) answered: Vec<(&'a Member, A)>,
+    /// A sentence for each other member.
+    pub(super) missing: Vec<String>,
+}
+
+impl<'a> Members<'a> {
+    pub(super) fn new(context: &'a Context) -> Self {
+        let clients = HashMap::new();
+        Self { context, clients }
+    }
+
+    /// Lists the members that have started, by name.
+    pub(super) async fn find(&mut self) -> Result<Vec<Member>> {
+        let given = &self.context.options.endpoints;
+        let mut asked = self.ask(given.clone()).await;
+        let mut listed = list(&asked).await?;
+        listed.retain(|member| !member.name.is_empty());
+        listed.sort_by(|a, b| a.name.cmp(&b.name));
+        let find = |asked: &Asked, id| {
+            let mut answered = asked.values().flatten();
+            answered
+                .find(|(found, _)| *found == id)
+                .map(|(_, client)| client.clone())
+        };
+        let unfound = listed
+            .iter()
+            .filter(|member| find(&asked, member.id).is_none());
+        let urls = unfound.flat_map(|member| member.client_urls.iter().cloned());
+        let urls =
+            Vec::from_iter(urls.filter(|url| may_call(url, given) && !asked.contains_key(url)));
+        asked.extend(self.ask(urls).await);
+        let members = listed.into_iter().map(|member| {
+            let mut failures = member
+                .client_urls
+                .iter()
+                .filter_map(|url| asked.get(url)?.clone().err());
+            let client = find(&asked, member.id).ok_or_else(|| {
+                let unknown = || {
+                    Failure::new("it has no address that can be used here; add one to --endpoints")
+                };
+                failures.next().unwrap_or_else(unknown)
+            });
+            Member {
+                name: member.name,
+                client,
+            }
+        });
+        Ok(members.collect())
+    }
+
+    /// Asks at all addresses at once which member answers there.
+    async fn ask(&mut self, addresses: Vec<String>) -> Asked {
+        let clients = Vec::from_iter(addresses.iter().map(|address| self.client(address)));
+        let answers = clients.into_iter().map(async |client| {
+            let client = client?;
+            client.ready().await?;
+            Ok((client.status().await?.header.member_id, client))
+        });
+        addresses.into_iter().zip(join_all(answers).await).collect()
+    }
+
+    fn client(&mut self, address: &str) -> Result<Client, Failure> {
+        if let Some(client) = self.clients.get(address) {
+            return Ok(client.clone());
+        }
+        let options = &self.context.options;
+        let client = Client::lazy(ConnectOptions {
+            endpoints: vec![address.to_owned()],
+            sync_interval: None,
+            wait_for_server: false,
+            call: CallOptions {
+                requires_leader: false,
+                ..options.call
+            },
+            ..options.clone()
+        })?;
+        self.clients.insert(address.to_owned(), client.clone());
+        Ok(client)
+    }
+}
+
+/// For each address, the id of the member there and a client for it.
+type Asked = BTreeMap<String, Result<(u64, Client), Failure>>;
+
+/// Reads the member list at one of the addresses. A further connection would be among those that `top` shows or closes.
+async fn list(asked: &Asked) -> Result<Vec<keystead_client::Member>> {
+    let mut last = Failure::new("no endpoint is given");
+    for outcome in asked.values() {
+        last = match outcome {
+            Ok((_, client)) => match client.members_of_one().await {
+                Ok(list) => return Ok(list.members),
+                Err(error) => error.into(),
+            },
+            Err(failure) => failure.clone(),
+        };
+    }
+    let plain = || CommandError::new(Exit::Error, last.message);
+    Err(last.error.map_or_else(plain, CommandError::from))
+}
+
+/// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
+/// socket file is not on this machine.
+fn may_call(url: &str, given: &[String]) -> bool {
+    let is_encrypted = |url: &str| url.to_ascii_lowercase().starts_with("https://");
+    is_encrypted(url) || (url.starts_with("http://") && !given.iter().any(|it| is_encrypted(it)))
+}
+
+impl Member {
+    /// Makes a call that is safe to repeat.
+    pub(super) async fn read<A: Message + Default>(
+        &self,
+        method: &'static str,
+        request: &impl Message,
+    ) -> Result<A, Failure> {
+        let relay = Relay::new(&self.client.clone()?, None);
+        let answer = relay.read(method, &request.encode_to_vec()).await?;
+        A::decode(answer).map_err(|error| Failure::new(&error.to_string()))
+    }
+}
+
+impl Failure {
+    fn new(message: &str) -> Self {
+        Self {
+            message: message.to_owned(),
+            error: None,
+        }
+    }
+
+    fn is(&self, kind: Kind) -> bool {
+        self.error.as_ref().is_some_and(|error| error.kind == kind)
+    }
+}
+
+impl From<keystead_client::Error> for Failure {
+    fn from(error: keystead_client::Error) -> Self {
+        Self {
+            message: error.message.clone(),
+            error: Some(error),
+        }
+    }
+}
+
+impl<'a, A> Answers<'a, A> {
+    /// Sorts the outcomes, which are in the order of `members`.
+    ///
+    /// # Errors
+    /// No member has answered.
+    pub(super) fn of(members: &'a [Member], outcomes: Vec<Result<A, Failure>>) -> Result<Self> {
+        let (mut answered, mut failed) = (Vec::new(), Vec::new());
+        for (member, outcome) in members.iter().zip(outcomes) {
+            match outcome {
+                Ok(answer) => answered.push((member, answer)),
+                Err(failure) => failed.push((&member.name, failure)),
+            }
+        }
+        let any = |kind| failed.iter().any(|(_, failure)| failure.is(kind));
+        let missing =
+            Vec::from_iter(failed.iter().map(
+                |(name, failure)| match failure.is(Kind::Unimplemented) {
+                    true => format!(
+                        "{name} is left out: its release does not count clients; upgrade it"
+                    ),
+                    false => format!("{name} is left out: {}", failure.message),
+                },
+            ));
+        if !answered.is_empty() {
+            return Ok(Self { answered, missing });
+        }
+        let message = if any(Kind::Unimplemented) {
+            format!(
+                "this cluster is etcd or an older Keystead, which cannot list or disconnect its clients, or measure its \
+                 history; {WITHOUT_TOP}"
+            )
+        } else if any(Kind::PermissionDenied) {
+            "permission denied: only a user with the role root may see or disconnect other clients"
+                .to_owned()
+        } else {
+            missing.join("; ")
+        };
+        Err(CommandError::new(Exit::Error, message))
+    }
+}

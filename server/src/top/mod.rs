@@ -1,0 +1,26 @@
+//! What `keystead top` shows of a member: the load of its clients, the busiest keys, and what fills the store.
+//!
+//! ```text
+//!   a call's meter ─► connection ─► clients ─┐
+//!          └─► request_key ─► paths ─────────┴► load ─────────┐
+//!                                                             ├► service/top.rs
+//!   the store ─► usage ─► measurements ───────────────────────┘
+//!                              └─► history_warning
+//! ```
+//!
+//! Each shard counts for itself, in tables of a fixed size. Nothing here changes the store or needs a quorum.
+
+mod clients;
+mod connection;
+pub(crate) mod history_warning;
+mod levels;
+mod load;
+mod measurements;
+mod paths;
+mod request_key;
+mod usage;
+
+pub(crate) use connection::{ConnectionLoad, RenewedLeases};
+pub(crate) use load::{Load, ShardLoad};
+pub(crate) use measurements::{Measurements, range_of_prefix};
+pub(crate) use request_key::RequestKey;

@@ -1,0 +1,237 @@
+//! Who loads a cluster, and how an operator ends that.
+
+use futures::{StreamExt as _, stream};
+use keystead_proto::etcdserverpb::lease_client::LeaseClient;
+use keystead_proto::etcdserverpb::watch_client::WatchClient;
+use keystead_proto::etcdserverpb::watch_request::RequestUnion;
+use keystead_proto::etcdserverpb::{
+    AuthenticateRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+    WatchCreateRequest, WatchRequest, WatchResponse,
+};
+use keystead_tests::{Cluster, Kind, Server, Unary as _, eventually, post};
+use serde_json::{Value, json};
+use tonic::transport::Channel;
+use tonic::{Code, Request, Streaming};
+
+use super::{FAST_LOGINS, add_users, connect, logs, run, sample, start};
+
+fn with_token<T>(message: T, token: &str) -> Request<T> {
+    let mut request = Request::new(message);
+    let token = token.parse().expect("a token is text");
+    request.metadata_mut().insert("token", token);
+    request
+}
+
+async fn log_in(server: &Server, user: &str) -> String {
+    let (name, password) = (user.to_owned(), "s3cret".to_owned());
+    let login = AuthenticateRequest { name, password };
+    login.send(server.channel()).await.expect("a login").token
+}
+
+async fn watch(channel: Channel, token: &str) -> Streaming<WatchResponse> {
+    let request_union = Some(RequestUnion::CreateRequest(WatchCreateRequest {
+        key: "billing/key".into(),
+        ..WatchCreateRequest::default()
+    }));
+    let requests = stream::iter([WatchRequest { request_union }]).chain(stream::pending());
+    let opened = WatchClient::new(channel)
+        .watch(with_token(requests, token))
+        .await;
+    let mut answers = opened.expect("a stream").into_inner();
+    let created = answers.message().await.expect("an answer");
+    assert!(created.is_some_and(|it| it.created && !it.canceled));
+    answers
+}
+
+async fn renew(channel: Channel, token: &str, id: i64) -> Streaming<LeaseKeepAliveResponse> {
+    let requests = stream::iter([LeaseKeepAliveRequest { id }]).chain(stream::pending());
+    let opened = LeaseClient::new(channel)
+        .lease_keep_alive(with_token(requests, token))
+        .await;
+    let mut answers = opened.expect("a stream").into_inner();
+    assert!(answers.message().await.expect("an answer").is_some());
+    answers
+}
+
+async fn grant(server: &Server, token: &str, id: i64) {
+    let grant = LeaseGrantRequest { id, ttl: 3600 };
+    let granted = grant.send_as(server.channel(), Some(token)).await;
+    granted.expect("a lease");
+}
+
+/// The sum of a field over the rows of a user.
+fn sum(sample: &Value, user: &str, field: &str) -> u64 {
+    let clients = sample["clients"].as_array().expect("a list").iter();
+    let own = clients.filter(|client| client["user"] == user);
+    own.filter_map(|client| client[field].as_u64()).sum()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_command_names_the_noisy_client_of_all_members_and_says_which_are_missing() {
+    let cluster = Cluster::start(Kind::Keystead, 3, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let writers = [1, 2].map(|member| {
+        let client = connect(&cluster.members()[member], "noisy job", None);
+        tokio::spawn(async move {
+            for number in 0.. {
+                client.put(format!("queue/jobs/{number}"), "v").await.ok();
+            }
+        })
+    });
+    eventually("the noisy client first", async || {
+        let sample = sample(&cluster.members()[0], "top").await;
+        let (client, keys) = (&sample["clients"][0], &sample["keys"][0]);
+        let found = json!([
+            client["program"],
+            client["members"],
+            keys["path"],
+            keys["reads_per_sec"]
+        ]);
+        (found == json!(["noisy_job", ["m1", "m2"], "queue/jobs/", 0.0])).then_some(())
+    })
+    .await;
+    writers.iter().for_each(|writer| writer.abort());
+
+    cluster.member(1).kill();
+    cluster.member(2).kill();
+    let view = run(&cluster.members()[0], "top").await;
+    let view = view.expect("it needs no quorum");
+    for part in [
+        "m1 is left out",
+        "m2 is left out",
+        "CALLS/S",
+        "in queue/jobs/",
+    ] {
+        assert!(view.contains(part), "{part}: {view}");
+    }
+}
+
+#[tokio::test]
+async fn root_sees_the_watches_and_leases_of_a_user_and_disconnects_it() {
+    let server = start(&[FAST_LOGINS]).await;
+    add_users(&server).await;
+    let token = log_in(&server, "billing").await;
+    for id in 1..=3 {
+        grant(&server, &token, id).await;
+    }
+    let channel = server.channel();
+    let (mut first, second) = (
+        watch(channel.clone(), &token).await,
+        watch(channel, &token).await,
+    );
+    let top = "--user root:s3cret top";
+    let seen = sample(&server, top).await;
+    assert_eq!(
+        ["watches", "leases"].map(|it| sum(&seen, "billing", it)),
+        [2, 3]
+    );
+    let root_token = log_in(&server, "root").await;
+    let _renewals = renew(server.channel(), &root_token, 1).await;
+    assert_eq!(sum(&sample(&server, top).await, "root", "leases"), 1);
+
+    drop(second);
+    let revoked = run(&server, "--user root:s3cret lease revoke 1").await;
+    revoked.expect("the lease exists");
+    eventually("fewer watches and leases", async || {
+        let seen = sample(&server, top).await;
+        let counts = [
+            ("billing", "watches"),
+            ("billing", "leases"),
+            ("root", "leases"),
+        ];
+        (counts.map(|(user, field)| sum(&seen, user, field)) == [1, 2, 0]).then_some(())
+    })
+    .await;
+
+    for line in ["top", "top disconnect 127.0.0.1"] {
+        let refused = run(&server, &format!("--user billing:s3cret {line}")).await;
+        assert!(refused.expect_err(line).contains("the role root"));
+    }
+    let unknown = run(&server, &format!("{top} disconnect --of-user nobody")).await;
+    assert!(
+        unknown
+            .expect_err("no match")
+            .contains("no connection matches")
+    );
+    let closed = run(&server, &format!("{top} disconnect --of-user billing")).await;
+    closed.expect("root may do it");
+    first.message().await.expect_err("the connection is closed");
+    logs(
+        &server,
+        &["disconnected clients", "billing", r#""user":"root""#],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_client_of_the_gateway_is_listed_with_its_address_and_disconnected() {
+    let server = start(&[]).await;
+    let create = r#"{"create_request":{"key":"YQ=="}}"#;
+    let mut watcher = post(server.address(), "/v3/watch", create).await;
+    watcher.piece().await.expect("the watcher is created");
+    let seen = sample(&server, "top --connections --sort watches").await;
+    let client = &seen["clients"][0];
+    assert_eq!(
+        json!([client["host"], client["watches"]]),
+        json!(["127.0.0.1", 1])
+    );
+    let line = format!("top disconnect 127.0.0.1:{}", client["port"]);
+    assert_eq!(
+        run(&server, &line).await.as_deref(),
+        Ok("Closed 1 connection\n")
+    );
+    eventually("the end of the watcher", async || {
+        let seen = sample(&server, "top --sort watches").await;
+        (seen["clients"][0]["watches"] == 0).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_streams_of_a_deleted_user_end_but_not_after_a_new_password() {
+    let server = start(&[FAST_LOGINS]).await;
+    add_users(&server).await;
+    let root = connect(&server, "test", Some("root"));
+    let (token, root_token) = (
+        log_in(&server, "billing").await,
+        log_in(&server, "root").await,
+    );
+    grant(&server, &token, 1).await;
+    let mut watched = watch(server.channel(), &token).await;
+    let mut renewed = renew(server.channel(), &token, 1).await;
+    let mut of_root = watch(server.channel(), &root_token).await;
+
+    let changed = root.change_password("billing", "other").await;
+    changed.expect("the user exists");
+    root.put("billing/key", "seen").await.expect("a put");
+    watched.message().await.expect("the watch continues");
+    root.delete_user("billing").await.expect("the user exists");
+    root.put("billing/key", "secret").await.expect("a put");
+    let ends = [
+        watched.message().await.map(drop),
+        renewed.message().await.map(drop),
+    ];
+    assert_eq!(
+        ends.map(|it| it.map_err(|it| it.code())),
+        [Err(Code::Unauthenticated); 2]
+    );
+    let mut events = 0;
+    while events < 2 {
+        let message = of_root
+            .message()
+            .await
+            .expect("other users keep their streams");
+        events += message.expect("events").events.len();
+    }
+}
+
+#[tokio::test]
+async fn on_etcd_the_command_says_what_is_missing() {
+    let Some(etcd) = Server::etcd().await else {
+        return;
+    };
+    for line in ["top", "top disconnect 127.0.0.1"] {
+        let error = run(&etcd, line).await.expect_err(line);
+        assert!(error.contains("etcd or an older Keystead"), "{error}");
+    }
+}
