@@ -59,7 +59,7 @@ pub struct ClientLoad {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PathLoad {
-    /// A key, or a prefix. Empty for all other keys.
+    /// A key, or a prefix. Empty for all other keys, and a zero byte for ranges that begin before all keys.
     #[prost(bytes = "bytes", tag = "1")]
     pub path: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "2")]

@@ -2,6 +2,7 @@
 //! who ask for the prefix share it, it ends when they stop asking, and its result is reused for a while.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -42,6 +43,7 @@ struct Measurement {
     /// The store's compaction revision at the start.
     compacted: i64,
     asked: Mutex<Instant>,
+    was_delivered: AtomicBool,
     /// The keys so far.
     keys: Counter,
     outcome: watch::Sender<Option<Outcome>>,
@@ -82,6 +84,7 @@ impl Measurements {
                 ..SpaceResponse::default()
             });
         };
+        measurement.was_delivered.store(true, Ordering::Relaxed);
         let (total, children) = sums?;
         Ok(SpaceResponse {
             done: true,
@@ -108,6 +111,7 @@ impl Measurements {
             prefix: Bytes::copy_from_slice(prefix),
             compacted,
             asked: Mutex::new(Instant::now()),
+            was_delivered: AtomicBool::new(false),
             keys: Counter::default(),
             outcome: watch::Sender::new(None),
         });
@@ -148,12 +152,11 @@ impl Measurement {
         }));
     }
 
-    /// After a compaction, an operator wants to see its effect. But the callers that have waited get their result, however
-    /// often the store is compacted.
+    /// After a compaction, an operator wants to see its effect. But each result is delivered once, however often
+    /// the store is compacted.
     fn is_outdated(&self, compacted: i64) -> bool {
-        let asked = *self.asked.lock();
+        let was_delivered = self.was_delivered.load(Ordering::Relaxed);
         self.outcome.borrow().as_ref().is_some_and(|outcome| {
-            let was_delivered = outcome.took < WAIT || asked > outcome.ended;
             outcome.sums.is_err()
                 || outcome.ended.elapsed() > outcome.took * REUSE_FACTOR
                 || (was_delivered && compacted != self.compacted)

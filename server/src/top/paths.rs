@@ -21,7 +21,8 @@ const LISTED_PART: u64 = 25;
 /// The counts of one shard in one period.
 #[derive(Clone, Default)]
 pub(super) struct Paths {
-    levels: [HashMap<Box<[u8]>, Counts>; LEVELS],
+    /// Single keys, and then the folders of each level. So many keys cannot take the room of a folder beside them.
+    levels: [HashMap<Box<[u8]>, Counts>; 1 + LEVELS],
     /// The calls for which no level had room.
     rest: Counts,
 }
@@ -45,7 +46,8 @@ impl Paths {
         while depth < LEVELS && path.len() < key.len() {
             (path, depth) = (child(key, path.len()).0, depth + 1);
         }
-        for level in self.levels[..depth].iter_mut().rev() {
+        for depth in (1..=depth).rev() {
+            let level = &mut self.levels[if path.ends_with(b"/") { depth } else { 0 }];
             if let Some(counts) = level.get_mut(path) {
                 return counts.add(call);
             }

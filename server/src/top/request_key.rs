@@ -12,7 +12,6 @@ const TXN_LEVELS: usize = 4;
 /// The key of a request. For a transaction, it is that of its first write, or else of its first read or comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RequestKey<'a> {
-    /// Empty for a range that begins before all keys.
     pub(crate) key: &'a [u8],
     pub(crate) is_write: bool,
 }
@@ -29,7 +28,6 @@ impl<'a> RequestKey<'a> {
 
     fn in_field(number: u32, message: &'a [u8], is_write: bool) -> Option<Self> {
         let (_, key) = fields(message).find(|(found, _)| *found == number)?;
-        let key = if key == b"\0" { &[] } else { key };
         Some(Self { key, is_write })
     }
 

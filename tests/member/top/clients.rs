@@ -1,12 +1,13 @@
 //! Who loads a cluster, and how an operator ends that.
 
-use futures::{StreamExt as _, stream};
+use futures::channel::oneshot;
+use futures::{FutureExt as _, StreamExt as _, future, stream};
 use keystead_proto::etcdserverpb::lease_client::LeaseClient;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{
     AuthenticateRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
-    WatchCreateRequest, WatchRequest, WatchResponse,
+    WatchCancelRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use keystead_tests::{Cluster, Kind, Server, Unary as _, eventually, post};
 use serde_json::{Value, json};
@@ -29,11 +30,24 @@ async fn log_in(server: &Server, user: &str) -> String {
 }
 
 async fn watch(channel: Channel, token: &str) -> Streaming<WatchResponse> {
+    watch_until(channel, token, future::pending()).await
+}
+
+/// Creates a watcher, and cancels it after `end`.
+async fn watch_until(
+    channel: Channel,
+    token: &str,
+    end: impl Future<Output = ()> + Send + 'static,
+) -> Streaming<WatchResponse> {
     let request_union = Some(RequestUnion::CreateRequest(WatchCreateRequest {
         key: "billing/key".into(),
         ..WatchCreateRequest::default()
     }));
-    let requests = stream::iter([WatchRequest { request_union }]).chain(stream::pending());
+    let cancel = end.map(|()| WatchRequest {
+        request_union: Some(RequestUnion::CancelRequest(WatchCancelRequest::default())),
+    });
+    let requests = stream::iter([WatchRequest { request_union }]).chain(cancel.into_stream());
+    let requests = requests.chain(stream::pending());
     let opened = WatchClient::new(channel)
         .watch(with_token(requests, token))
         .await;
@@ -114,11 +128,9 @@ async fn root_sees_the_watches_and_leases_of_a_user_and_disconnects_it() {
     for id in 1..=3 {
         grant(&server, &token, id).await;
     }
-    let channel = server.channel();
-    let (mut first, second) = (
-        watch(channel.clone(), &token).await,
-        watch(channel, &token).await,
-    );
+    let (cancel, cancelled) = oneshot::channel::<()>();
+    let mut first = watch(server.channel(), &token).await;
+    let _second = watch_until(server.channel(), &token, cancelled.map(drop)).await;
     let top = "--user root:s3cret top";
     let seen = sample(&server, top).await;
     assert_eq!(
@@ -129,7 +141,7 @@ async fn root_sees_the_watches_and_leases_of_a_user_and_disconnects_it() {
     let _renewals = renew(server.channel(), &root_token, 1).await;
     assert_eq!(sum(&sample(&server, top).await, "root", "leases"), 1);
 
-    drop(second);
+    drop(cancel);
     let revoked = run(&server, "--user root:s3cret lease revoke 1").await;
     revoked.expect("the lease exists");
     eventually("fewer watches and leases", async || {

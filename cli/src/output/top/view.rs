@@ -87,9 +87,10 @@ fn client_row(client: &ClientRates) -> [String; 10] {
 }
 
 fn path_row(path: &PathRates, as_hex: bool) -> [String; 4] {
-    let keys = match path.path.is_empty() {
-        true => "(all other keys)".to_owned(),
-        false => name(&path.path, as_hex),
+    let keys = match &path.path[..] {
+        [] => "(all other keys)".to_owned(),
+        [0] => "(ranges over all keys)".to_owned(),
+        path => name(path, as_hex),
     };
     [
         rate(path.reads),

@@ -119,7 +119,8 @@ function clients({ clients: all, counted }, order, byConnection) {
 
 /** @param {Client} client */
 function clientName({ name, connections }) {
-  const details = [visible(name.program), connections > 0 ? count(connections, "connection") : "no open connection"];
+  const open = connections > 0 ? name.port === 0 && count(connections, "connection") : "no open connection";
+  const details = [visible(name.program), open];
   return [
     h("span", name.user && [h("strong", visible(name.user)), " "], h("span.name", addressOf(name))),
     h("p.footnote", details.filter(Boolean).join(", ")),
@@ -178,13 +179,19 @@ function paths({ paths: all }, order) {
     all.length === 0
       ? h("p.footnote", "No key was read or written.")
       : table("Busiest keys", shown, ({ path }) => path, [
-          { title: "Key or prefix", cell: ({ path }) => (path ? pathLink(path) : h("span.muted", "All other keys")) },
+          { title: "Key or prefix", cell: pathName },
           { title: "Share", cell: (path) => gauge(measure(path) / whole) },
           { title: "Reads", type: "number", cell: ({ reads }) => rate(reads) },
           { title: "Writes", type: "number", cell: ({ writes }) => rate(writes) },
           { title: "Bytes", type: "number", cell: ({ bytes }) => byteRate(bytes) },
         ]),
   );
+}
+
+/** @param {Path} row */
+function pathName({ path }) {
+  if (path === "\0") return "Ranges over all keys";
+  return path ? pathLink(path) : h("span.muted", "All other keys");
 }
 
 function space() {

@@ -27,7 +27,7 @@ export function spaceReport(prefix, { isDone, total, children, measuredMs, usedB
   const quota = quotaBytes > 0 ? ` of ${size(quotaBytes)}` : "";
   const name = (/** @type {Part} */ part) => [
     h("a.name", { href: childHref(part) }, printable(part.path.slice(prefix.length) || part.path)),
-    part.mostly && h("p.footnote", `${percent(part.mostlyBytes / part.bytes)} in `, pathLink(part.mostly)),
+    part.mostly && h("p.footnote", `${percent(part.mostlyBytes / part.bytes)} in `, pathLink(part.mostly, part.path)),
   ];
   return [
     facts([
@@ -72,7 +72,8 @@ export function spaceReport(prefix, { isDone, total, children, measuredMs, usedB
 /**
  * A link to a key, or to a prefix if it ends with a slash.
  * @param {Bytes} path
+ * @param {Bytes} folder Its beginning, which the text leaves out.
  */
-export function pathLink(path) {
-  return h("a.name", { href: childHref({ path, isFolder: path.endsWith("/") }) }, printable(path));
+export function pathLink(path, folder = "") {
+  return h("a.name", { href: childHref({ path, isFolder: path.endsWith("/") }) }, printable(path.slice(folder.length)));
 }
