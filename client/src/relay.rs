@@ -1,6 +1,8 @@
 //! Makes another program's calls with a client's endpoints, certificates and password, as a proxy or a backup does.
 //! The messages pass unchanged, so the client's namespace does not apply.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use http::HeaderValue;
 use keystead_proto::etcdserverpb::{WatchRequest, WatchResponse};
@@ -9,7 +11,8 @@ use keystead_proto::replication::{Batch, ChangesRequest};
 pub use crate::channel::http1::HttpDialler;
 use crate::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
 use crate::client::Client;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
+use crate::maintenance::snapshot::{SavedSnapshot, SnapshotProgress};
 use crate::options::CallOptions;
 use crate::watch::cancel_reason::reason;
 
@@ -84,6 +87,24 @@ impl Relay {
 /// See [`Client::at`].
 pub fn client_among(client: &Client, endpoints: Vec<String>) -> Result<Client> {
     client.among(endpoints)
+}
+
+/// Like [`Client::save_snapshot`], with the times and authors of the revisions if the server has them.
+///
+/// # Errors
+/// See [`Client::save_snapshot`].
+pub async fn save_snapshot_with_authors(
+    client: &Client,
+    path: &Path,
+    mut progress: impl FnMut(SnapshotProgress),
+) -> Result<SavedSnapshot> {
+    let snapshot = client.snapshot_from(&rpc::SNAPSHOT_WITH_AUTHORS).await?;
+    match snapshot.save(path.to_owned(), &mut progress).await {
+        Err(error) if error.kind == Kind::Unimplemented => {
+            client.save_snapshot(path, progress).await
+        }
+        saved => saved,
+    }
 }
 
 /// A stream of watches. Dropping it ends them.

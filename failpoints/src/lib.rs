@@ -121,6 +121,8 @@ pub enum Failpoint {
     HandOverTwice,
     /// A standby does not store that its source has lost data.
     ForgetLostSource,
+    /// A standby stores the revisions of its source without their authors.
+    DropSourceAuthor,
     /// A forced promotion during a load keeps the part that was loaded.
     PromoteHalfLoaded,
     /// A recorder reports no lag although objects that a restore needs have vanished.
@@ -131,7 +133,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 55] = [
+    pub const ALL: [Failpoint; 56] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -185,6 +187,7 @@ impl Failpoint {
         Failpoint::RenderUnread,
         Failpoint::HandOverTwice,
         Failpoint::ForgetLostSource,
+        Failpoint::DropSourceAuthor,
         Failpoint::PromoteHalfLoaded,
         Failpoint::TrustVanishedBackup,
         Failpoint::ServeBeforeAuth,
@@ -246,6 +249,7 @@ impl Failpoint {
             Failpoint::RenderUnread => "render_unread",
             Failpoint::HandOverTwice => "hand_over_twice",
             Failpoint::ForgetLostSource => "forget_lost_source",
+            Failpoint::DropSourceAuthor => "drop_source_author",
             Failpoint::PromoteHalfLoaded => "promote_half_loaded",
             Failpoint::TrustVanishedBackup => "trust_vanished_backup",
             Failpoint::ServeBeforeAuth => "serve_before_auth",

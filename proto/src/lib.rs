@@ -33,6 +33,8 @@ package! {
     v3electionpb = "v3electionpb",
     /// gRPC's health service.
     health = "grpc.health.v1",
+    /// The times and authors of changes.
+    history = "keystead.history",
     /// The content of Raft log entries.
     internal = "keystead.internal",
     /// The protocol between members.

@@ -75,6 +75,7 @@ fn the_encoding_of_log_entries_has_not_changed() {
         user: "u".into(),
         auth_revision: 4,
         own: false,
+        author: None,
     };
     let own = Record {
         kind: RecordKind::RoleRevokePermission.into(),

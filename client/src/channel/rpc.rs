@@ -140,5 +140,7 @@ pub(crate) const ROLE_REVOKE_PERMISSION: Rpc<
     AuthRoleRevokePermissionRequest,
     AuthRoleRevokePermissionResponse,
 > = Rpc::write("/etcdserverpb.Auth/RoleRevokePermission");
+pub(crate) const SNAPSHOT_WITH_AUTHORS: Rpc<SnapshotRequest, SnapshotResponse> =
+    Rpc::read("/keystead.history.History/Snapshot");
 pub(crate) const CHANGES: Rpc<ChangesRequest, Batch> =
     Rpc::read("/keystead.replication.Replication/Changes");

@@ -95,9 +95,16 @@ impl Client {
     /// # Errors
     /// No connection could be established in time.
     pub async fn snapshot(&self) -> Result<Snapshot> {
+        self.snapshot_from(&rpc::SNAPSHOT).await
+    }
+
+    pub(crate) async fn snapshot_from(
+        &self,
+        method: &rpc::Rpc<SnapshotRequest, SnapshotResponse>,
+    ) -> Result<Snapshot> {
         let options = without_leader(self);
         let channel = self.channel();
-        let (mut sender, parts) = channel.open(&rpc::SNAPSHOT, &options).await?;
+        let (mut sender, parts) = channel.open(method, &options).await?;
         sender.send(&SnapshotRequest {});
         sender.finish();
         Ok(Snapshot {
@@ -119,17 +126,26 @@ impl Client {
     pub async fn save_snapshot(
         &self,
         path: impl AsRef<Path>,
-        mut progress: impl FnMut(SnapshotProgress),
+        progress: impl FnMut(SnapshotProgress),
     ) -> Result<SavedSnapshot> {
         let path = path.as_ref().to_owned();
-        let mut snapshot = self.snapshot().await?;
+        self.snapshot().await?.save(path, progress).await
+    }
+}
+
+impl Snapshot {
+    pub(crate) async fn save(
+        mut self,
+        path: PathBuf,
+        mut progress: impl FnMut(SnapshotProgress),
+    ) -> Result<SavedSnapshot> {
         let (parts, waiting) = mpsc::channel(MAX_QUEUED_PARTS);
         let writing = spawn_blocking(move || write(&path, waiting));
         let mut failed = None;
         loop {
-            match snapshot.next().await {
+            match self.next().await {
                 Ok(Some(part)) => {
-                    progress(snapshot.progress());
+                    progress(self.progress());
                     if parts.send(Part::More(part)).await.is_err() {
                         break;
                     }
@@ -155,7 +171,7 @@ impl Client {
         Ok(SavedSnapshot {
             size_bytes,
             digest,
-            version: snapshot.version,
+            version: self.version,
         })
     }
 }

@@ -19,6 +19,7 @@ const SOURCES: &[&str] = &[
     "etcd/lock.proto",
     "etcd/rpc.proto",
     "internal/command.proto",
+    "internal/history.proto",
     "internal/peer.proto",
     "internal/replication.proto",
     "internal/top.proto",
@@ -58,7 +59,8 @@ fn generate(proto: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
 /// The files whose services the JSON gateway serves, under the names that JSON has, without comments.
 fn public_api(descriptors: &FileDescriptorSet) -> FileDescriptorSet {
     let is_public = |file: &&FileDescriptorProto| {
-        file.name().starts_with("etcd/") || file.name() == "internal/top.proto"
+        let name = file.name();
+        name.starts_with("etcd/") || matches!(name, "internal/history.proto" | "internal/top.proto")
     };
     let mut file: Vec<_> = descriptors.file.iter().filter(is_public).cloned().collect();
     for file in &mut file {

@@ -48,6 +48,19 @@ pub struct Record {
     /// permissions.
     #[prost(bool, tag = "5")]
     pub own: bool,
+    /// Present if the revision that the record makes is stored with its time and its author.
+    #[prost(message, optional, tag = "6")]
+    pub author: ::core::option::Option<Author>,
+}
+/// What a record's revision is stored with, beside the user. It changes no outcome, so an older release may drop it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Author {
+    /// Milliseconds since 1970. The leader sets it when it makes the log entry.
+    #[prost(int64, tag = "1")]
+    pub time_ms: i64,
+    /// The client's IP address in 4 or 16 bytes, then its port in 2, big-endian. Empty if there is none.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub address: ::prost::bytes::Bytes,
 }
 /// The start or the end of a downgrade.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -141,6 +154,9 @@ pub struct CopiedRow {
     /// An mvccpb.KeyValue. Only the key of a tombstone counts.
     #[prost(bytes = "bytes", tag = "4")]
     pub key_value: ::prost::bytes::Bytes,
+    /// The time and the author as the source has stored them. Empty if it has none.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub stamp: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopiedTables {
@@ -329,6 +345,8 @@ pub enum RecordKind {
     Timeline = 35,
     /// RoleStep, below
     RoleStep = 36,
+    /// No payload. It only moves the cluster to the format that stores authors.
+    RecordAuthors = 37,
 }
 impl RecordKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -366,6 +384,7 @@ impl RecordKind {
             Self::RoleChange => "ROLE_CHANGE",
             Self::Timeline => "TIMELINE",
             Self::RoleStep => "ROLE_STEP",
+            Self::RecordAuthors => "RECORD_AUTHORS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -400,6 +419,7 @@ impl RecordKind {
             "ROLE_CHANGE" => Some(Self::RoleChange),
             "TIMELINE" => Some(Self::Timeline),
             "ROLE_STEP" => Some(Self::RoleStep),
+            "RECORD_AUTHORS" => Some(Self::RecordAuthors),
             _ => None,
         }
     }

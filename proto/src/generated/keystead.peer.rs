@@ -332,6 +332,9 @@ pub struct SnapshotRow {
     /// etcd's KeyValue
     #[prost(bytes = "bytes", tag = "4")]
     pub payload: ::prost::bytes::Bytes,
+    /// The time and the author, as they are stored
+    #[prost(bytes = "bytes", tag = "5")]
+    pub stamp: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotEnd {

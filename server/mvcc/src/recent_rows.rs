@@ -129,6 +129,7 @@ mod tests {
             previous: None,
             tombstone: false,
             payload,
+            stamp: Default::default(),
         }
     }
 

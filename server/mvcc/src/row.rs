@@ -6,17 +6,18 @@
 use bytes::Bytes;
 use keystead_checksum::{crc32c, crc32c_append};
 
-use crate::Revision;
+use crate::{Revision, Stamp};
 
 const TOMBSTONE: u8 = 1;
 const HAS_PREVIOUS: u8 = 2;
+const HAS_STAMP: u8 = 4;
 const HEADER_BYTES: usize = 5;
 
 /// The length of an encoded revision, which is a row's key.
 pub(crate) const REVISION_BYTES: usize = 12;
 
 /// The memory that a row needs beside its payload.
-pub(crate) const ROW_OVERHEAD_BYTES: usize = 96;
+pub(crate) const ROW_OVERHEAD_BYTES: usize = 112;
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub struct Row {
     pub tombstone: bool,
     /// The encoded `KeyValue` of etcd. For a tombstone it contains only the key.
     pub payload: Bytes,
+    /// The time and the author of the revision. Every row of it has them, because compaction removes single rows.
+    pub stamp: Stamp,
 }
 
 /// The stored bytes of a revision are not the row that was written.
@@ -41,22 +44,24 @@ pub struct DamagedRow {
 
 impl Row {
     /// Copies a stored row.
-    pub(crate) fn new(revision: Revision, header: Header, payload: &[u8]) -> Self {
+    pub(crate) fn new(revision: Revision, header: Header<'_>, payload: &[u8]) -> Self {
         let Header {
             previous,
             tombstone,
+            stamp,
         } = header;
         Self {
             revision,
             previous,
             tombstone,
             payload: Bytes::copy_from_slice(payload),
+            stamp: Stamp::new(stamp),
         }
     }
 
     /// The memory that the row uses.
     pub(crate) fn cost(&self) -> usize {
-        self.payload.len() + ROW_OVERHEAD_BYTES
+        self.payload.len() + self.stamp.len() + ROW_OVERHEAD_BYTES
     }
 
     /// Encodes what precedes the payload in the row's stored value into `out`, which is cleared first.
@@ -72,6 +77,11 @@ impl Row {
         if let Some(previous) = self.previous {
             out.extend_from_slice(&revision_key(previous));
         }
+        if !self.stamp.is_empty() {
+            out[0] |= HAS_STAMP;
+            out.push(self.stamp.len() as u8);
+            out.extend_from_slice(&self.stamp);
+        }
         let crc = checksum(self.revision, out[0], &out[HEADER_BYTES..]);
         let crc = crc32c_append(crc, &self.payload);
         out[1..HEADER_BYTES].copy_from_slice(&crc.to_be_bytes());
@@ -86,40 +96,40 @@ impl Row {
 
 /// A row without its payload, for scans that need no copy.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Header {
+pub(crate) struct Header<'a> {
     pub previous: Option<Revision>,
     pub tombstone: bool,
+    pub stamp: &'a [u8],
 }
 
-impl Header {
+impl<'a> Header<'a> {
     /// Checks the checksum of a stored value and splits it into header and payload.
-    pub(crate) fn decode(revision: Revision, value: &[u8]) -> Result<(Self, &[u8]), DamagedRow> {
+    pub(crate) fn decode(
+        revision: Revision,
+        value: &'a [u8],
+    ) -> Result<(Self, &'a [u8]), DamagedRow> {
         let damaged = DamagedRow { revision };
-        let (head, body) = value.split_first_chunk::<HEADER_BYTES>().ok_or(damaged)?;
+        let (head, mut body) = value.split_first_chunk::<HEADER_BYTES>().ok_or(damaged)?;
         let [flags, crc @ ..] = *head;
         let sound = checksum(revision, flags, body) == u32::from_be_bytes(crc)
             || failpoint!(SkipRowChecksum);
-        if !sound || flags & !(TOMBSTONE | HAS_PREVIOUS) != 0 {
+        if !sound || flags & !(TOMBSTONE | HAS_PREVIOUS | HAS_STAMP) != 0 {
             return Err(damaged);
         }
-        let tombstone = flags & TOMBSTONE != 0;
-        if flags & HAS_PREVIOUS == 0 {
-            return Ok((
-                Self {
-                    previous: None,
-                    tombstone,
-                },
-                body,
-            ));
+        let mut header = Self {
+            previous: None,
+            tombstone: flags & TOMBSTONE != 0,
+            stamp: &[],
+        };
+        if flags & HAS_PREVIOUS != 0 {
+            let (previous, rest) = body.split_first_chunk::<REVISION_BYTES>().ok_or(damaged)?;
+            (header.previous, body) = (Some(revision_of(previous)), rest);
         }
-        let (previous, payload) = body.split_first_chunk::<REVISION_BYTES>().ok_or(damaged)?;
-        Ok((
-            Self {
-                previous: Some(revision_of(previous)),
-                tombstone,
-            },
-            payload,
-        ))
+        if flags & HAS_STAMP != 0 {
+            let (length, rest) = body.split_first().ok_or(damaged)?;
+            (header.stamp, body) = rest.split_at_checked(usize::from(*length)).ok_or(damaged)?;
+        }
+        Ok((header, body))
     }
 }
 
@@ -158,6 +168,7 @@ mod tests {
             previous,
             tombstone,
             payload: Bytes::copy_from_slice(payload),
+            stamp: Stamp::default(),
         }
     }
 
@@ -186,9 +197,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_row_decodes_to_what_was_encoded(main in 2i64.., tombstone: bool, before: Option<(u16, u32)>, payload: Vec<u8>) {
+        fn a_row_decodes_to_what_was_encoded(main in 2i64.., tombstone: bool, before: Option<(u16, u32)>, payload: Vec<u8>, stamp: Vec<u8>) {
             let before = before.map(|(main, sub)| Revision { main: main.into(), sub });
-            let row = row(main, before, tombstone, &payload);
+            let row = Row { stamp: Stamp::new(&stamp), ..row(main, before, tombstone, &payload) };
+            prop_assert_eq!(&row.stamp[..], &stamp[..]);
             let stored = stored(&row);
             prop_assert_eq!(Row::decode(row.revision, &stored), Ok(row));
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keystead_proto::etcdserverpb::LeaseRevokeRequest;
-use keystead_proto::internal::{Record, RecordKind};
+use keystead_proto::internal::{Author, Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
 use keystead_state::{Outcome, Refusal};
 use parking_lot::Mutex;
@@ -47,6 +47,7 @@ fn record(id: i64) -> Record {
         kind: RecordKind::LeaseRevoke.into(),
         payload,
         own: true,
+        author: Some(Author::default()),
         ..Record::default()
     }
 }

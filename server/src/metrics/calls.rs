@@ -34,6 +34,7 @@ const CODES: [&str; 17] = [
 const COUNTED_WHEN_CALLED: &[&str] = &[
     "v3lockpb.Lock",
     "v3electionpb.Election",
+    "keystead.history.History",
     "keystead.replication.Replication",
     "keystead.top.Top",
 ];

@@ -245,6 +245,7 @@ fn operation(kind: RecordKind) -> &'static str {
         RecordKind::RoleChange => "RoleChange",
         RecordKind::Timeline => "Timeline",
         RecordKind::RoleStep => "RoleStep",
+        RecordKind::RecordAuthors => "RecordAuthors",
         RecordKind::Authenticate => "Authenticate",
         RecordKind::AuthEnable => "AuthEnable",
         RecordKind::AuthDisable => "AuthDisable",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Outcome, RangeAnswer, Refusal};
+use keystead_state::{Outcome, RangeAnswer, Refusal, history};
 
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
@@ -21,7 +21,10 @@ impl ClientRequests {
     /// Proposes a request and waits for its outcome.
     pub(super) async fn propose(&self, kind: RecordKind, payload: Bytes) -> Outcome {
         let caller = self.member.caller(&self.metadata).await?;
-        self.member.propose_for(&caller, kind, payload).await
+        let mut record = self.member.record(kind, payload)?;
+        caller.sign(&mut record);
+        record.author = Some(history::from_address(self.metadata.address));
+        self.member.consensus.propose_one(record).await
     }
 
     /// Proposes to grant a lease. Any user may have one.

@@ -16,7 +16,7 @@ use keystead_proto::etcdserverpb::{
     TxnResponse,
 };
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Allowance, Refusal, Reply, check, nesting, quota, rehearsal, txn};
+use keystead_state::{Allowance, Refusal, Reply, check, history, nesting, quota, rehearsal, txn};
 
 use super::pending_reads::{PendingReads, overdue};
 use super::store_reads::StoreReads;
@@ -143,6 +143,7 @@ impl Kv {
     /// may be large first waits for the memory, or is refused.
     fn submit(&self, (mut record, request): Write, metadata: Metadata, responder: Responder) {
         let timeout = metadata.timeout;
+        record.author = Some(history::from_address(metadata.address));
         identify(
             self,
             &self.member,

@@ -153,6 +153,9 @@ impl Lease {
 
     fn submit(&self, mut record: Record, metadata: Metadata, responder: Responder) {
         let timeout = metadata.timeout;
+        if record.kind() == RecordKind::LeaseRevoke {
+            record.author = Some(keystead_state::history::from_address(metadata.address));
+        }
         identify(
             self,
             &self.member,

@@ -10,6 +10,7 @@ mod cluster;
 mod downgrade;
 mod election;
 mod health;
+mod history;
 mod kv;
 mod lease;
 mod lock;
@@ -58,6 +59,7 @@ use admission::Admission;
 use auth::Auth;
 use cluster::Cluster;
 use election::Election;
+use history::History;
 use kv::Kv;
 use lease::Lease;
 use lock::Lock;
@@ -82,6 +84,7 @@ pub struct Services {
     lease: Lease,
     lock: Lock,
     election: Election,
+    history: History,
     auth: Auth,
     cluster: Cluster,
     maintenance: Maintenance,
@@ -115,6 +118,7 @@ impl Services {
             ),
             lock: Lock::new(member.clone(), changes.clone()),
             election: Election::new(member.clone(), changes, stream_monitor),
+            history: History::new(member.clone()),
             auth: Auth::new(member.clone()),
             cluster: Cluster::new(member.clone()),
             maintenance: Maintenance::new(member.clone()),

@@ -187,6 +187,7 @@ mod tests {
                 previous: None,
                 tombstone: false,
                 payload: payload.into(),
+                stamp: Default::default(),
             }
         };
         RangeAnswer {

@@ -5,6 +5,7 @@ use keystead_raft::Urgency::{self, Bulk, Normal};
 
 use super::auth::Auth;
 use super::cluster::Cluster;
+use super::history::History;
 use super::maintenance::Maintenance;
 use super::replication::Replication;
 use super::top::Top;
@@ -136,6 +137,15 @@ static ROUTES: &[Route] = &[
         .gateway(&["election/observe"]),
     unary("/v3electionpb.Election/Resign", |s, call| s.election.resign(call))
         .gateway(&["election/resign"]).proposes(Normal),
+
+    unary("/keystead.history.History/Changes", |s, call| serve(call, &s.history, History::changes))
+        .gateway(&["keystead/history/changes"]).on_standbys(),
+    unary("/keystead.history.History/RevisionAt", |s, call| serve(call, &s.history, History::revision_at))
+        .gateway(&["keystead/history/revision"]).on_standbys(),
+    unary("/keystead.history.History/Enable", |s, call| serve(call, &s.history, History::enable))
+        .proposes(Normal).any_role(),
+    server_stream("/keystead.history.History/Snapshot", |s, call| snapshot_stream::serve_with_authors(&s.member, call))
+        .on_learners().any_role(),
 
     server_stream("/keystead.replication.Replication/Changes", |s, call| replication::changes::serve(&s.member, call))
         .any_role(),

@@ -19,7 +19,7 @@ use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
-use crate::snapshot::Snapshot;
+use crate::snapshot::{Snapshot, Stamps};
 use crate::threads::low_priority::spawn_low_priority;
 use crate::threads::task::spawn_local;
 use crate::threads::turns::Turn;
@@ -33,6 +33,15 @@ const STALL_LIMIT: Duration = Duration::from_secs(5);
 
 /// Serves the call in its own task.
 pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
+    serve_file(member, call, Stamps::Without);
+}
+
+/// Serves the History service's Snapshot, which backups and standbys call.
+pub(super) fn serve_with_authors(member: &Arc<LocalMember>, call: Call) {
+    serve_file(member, call, Stamps::With);
+}
+
+fn serve_file(member: &Arc<LocalMember>, call: Call, stamps: Stamps) {
     let member = member.clone();
     call.server_stream(move |message, metadata, responder| {
         if let Err(status) = decode_in_stream::<SnapshotRequest>(&message) {
@@ -41,7 +50,7 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
         spawn_local(async move {
             let user_deleted = member.user_deleted(&metadata);
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
-            let (snapshot, _turn) = match waiting.wait(take(&member, &metadata)).await {
+            let (snapshot, _turn) = match waiting.wait(take(&member, &metadata, stamps)).await {
                 Ok(taken) => taken,
                 Err(status) => return waiting.responder.refuse(&status),
             };
@@ -60,7 +69,11 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
     });
 }
 
-async fn take(member: &LocalMember, metadata: &Metadata) -> Result<(Snapshot, Turn), GrpcStatus> {
+async fn take(
+    member: &LocalMember,
+    metadata: &Metadata,
+    stamps: Stamps,
+) -> Result<(Snapshot, Turn), GrpcStatus> {
     member.require_root(metadata).await?;
     let turn = member.snapshot_turns.take().await;
     let whole = whole_revision(member)?;
@@ -69,7 +82,8 @@ async fn take(member: &LocalMember, metadata: &Metadata) -> Result<(Snapshot, Tu
     let term = member.consensus.status().term;
     let (answer, answered) = oneshot::channel();
     spawn_low_priority(move || {
-        let taken = Snapshot::take(&store, term, whole, STORAGE_VERSION, || !answer.is_closed());
+        let is_wanted = || !answer.is_closed();
+        let taken = Snapshot::take(&store, term, whole, STORAGE_VERSION, stamps, is_wanted);
         // The client may have stopped waiting.
         answer.send((taken, turn)).ok();
     });

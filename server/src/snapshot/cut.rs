@@ -66,6 +66,7 @@ fn read(path: &Path, last: i64) -> Result<FileCut, FileProblem> {
                 sub: row.revision.sub,
                 tombstone: row.tombstone,
                 key_value: Bytes::copy_from_slice(row.payload),
+                ..CopiedRow::default()
             });
         }
         Ok::<_, FileProblem>(())

@@ -48,7 +48,7 @@ impl Difference {
         let mut comparison = Comparison::new(reader, compacted.unwrap_or(-1));
         let compare = |row: FileRow| {
             comparison
-                .row(source_row(&row))
+                .row(source_row(&row, &[]))
                 .map_err(DifferenceError::Load)
         };
         source.buckets.rows(compare)?;
@@ -63,6 +63,11 @@ impl Difference {
         self.copies.skips_revisions()
     }
 
+    /// Whether the file has the times and authors of its revisions.
+    pub(crate) fn has_stamps(&self) -> bool {
+        self.source.buckets.has_stamps()
+    }
+
     /// Reads the file again, and sends all copies but the last, which it returns.
     pub(crate) fn send(
         mut self,
@@ -75,15 +80,19 @@ impl Difference {
         };
         self.copies.first().into_iter().try_for_each(send)?;
         let buckets = &self.source.buckets;
-        buckets.rows(|row| self.copies.row(source_row(&row)).map_or(Ok(()), send))?;
+        buckets.stamped_rows(|row, stamp| {
+            let full = self.copies.row(source_row(&row, &stamp));
+            full.map_or(Ok(()), send)
+        })?;
         Ok(self.copies.last())
     }
 }
 
-fn source_row<'a>(row: &FileRow<'a>) -> SourceRow<'a> {
+fn source_row<'a>(row: &FileRow<'a>, stamp: &'a [u8]) -> SourceRow<'a> {
     SourceRow {
         revision: row.revision,
         tombstone: row.tombstone,
         payload: row.payload,
+        stamp,
     }
 }

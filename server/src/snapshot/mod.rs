@@ -34,6 +34,6 @@ pub use file_error::{FileError, FileProblem};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};
 pub use restore::{Restore, RestoreError, Restored, check_member, initial_members, restore};
-pub(crate) use save::Snapshot;
+pub(crate) use save::{Snapshot, Stamps};
 pub use status::{FileStatus, status};
 pub use unlinked_file::UnlinkedFile;

@@ -9,15 +9,16 @@ use std::path::Path;
 
 use bytes::Bytes;
 use keystead_bootstrap as bootstrap;
-use keystead_mvcc::{FlushError, Flusher, HashKv, Options, Read, ReadError, Store};
+use keystead_mvcc::{FlushError, Flusher, HashKv, Options, Query, Read, ReadError, Store};
 use keystead_proto::internal::{Copy as Copied, Record, RecordKind};
+use keystead_proto::mvccpb::KeyValue;
 use keystead_state::{Fatal, Format, Limits, Refusal, Requests, SnapshotTables, State};
 use prost::Message;
 use tempfile::TempDir;
 
 use super::progress::Progress;
 use super::restore::{POSITION, Restore, RestoreError, Restored, build};
-use super::save::Snapshot;
+use super::save::{Snapshot, Stamps};
 use super::source::Source;
 use crate::config::{Config, REPORTED_VERSION};
 
@@ -217,6 +218,22 @@ impl Replay {
         Ok(())
     }
 
+    /// The first `limit` keys of a range, in etcd's convention.
+    ///
+    /// # Errors
+    /// [`ReplayError::Io`].
+    pub fn keys(&self, key: &[u8], end: &[u8], limit: usize) -> Result<Vec<KeyValue>, ReplayError> {
+        let page = self.store.read(&Query {
+            key,
+            end,
+            revision: self.revision,
+            limit,
+            count_only: false,
+        })?;
+        let keys = page.rows.into_iter().map(|it| KeyValue::decode(it.payload));
+        Ok(keys.collect::<Result<_, _>>().map_err(io::Error::other)?)
+    }
+
     /// Reads the whole store.
     ///
     /// # Errors
@@ -239,7 +256,14 @@ impl Replay {
     /// [`ReplayError::Io`].
     pub fn save(mut self, out: &mut impl io::Write) -> Result<Restored, ReplayError> {
         self.settle()?;
-        let snapshot = Snapshot::take(&self.store, 1, i64::MAX, REPORTED_VERSION, || true)?;
+        let snapshot = Snapshot::take(
+            &self.store,
+            1,
+            i64::MAX,
+            REPORTED_VERSION,
+            Stamps::With,
+            || true,
+        )?;
         snapshot.write(io::BufWriter::with_capacity(WRITE_BYTES, out))?;
         let (revision, keys) = (self.revision, self.keys);
         Ok(Restored { revision, keys })

@@ -16,7 +16,7 @@ use std::thread;
 
 use bytes::Bytes;
 use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
-use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row};
+use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row, Stamp};
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Timeline;
 use keystead_raft::first_applied_state;
@@ -235,10 +235,10 @@ fn send_rows(
 ) -> Result<(), FileProblem> {
     let mut batch = Batch::default();
     let closed = |_| io::Error::from(io::ErrorKind::BrokenPipe);
-    buckets.rows(|row| {
+    buckets.stamped_rows(|row, stamp| {
         // The row of a forced promotion has no key but a payload. It replaces nothing, as in the cluster that wrote it.
         let is_bump = row.key.is_empty() && !row.payload.is_empty();
-        batch.add(&row, replaced.by(&row)?.filter(|_| !is_bump));
+        batch.add(&row, replaced.by(&row)?.filter(|_| !is_bump), stamp);
         if batch.payloads.len() >= BATCH_BYTES {
             batches.send(batch.take()).map_err(closed)?;
         }
@@ -256,12 +256,13 @@ struct Batch {
 }
 
 impl Batch {
-    fn add(&mut self, row: &FileRow, previous: Option<Revision>) {
+    fn add(&mut self, row: &FileRow, previous: Option<Revision>, stamp: Stamp) {
         self.rows.push(Row {
             revision: row.revision,
             previous,
             tombstone: row.tombstone,
             payload: Bytes::new(),
+            stamp,
         });
         self.lengths.push(row.payload.len());
         self.payloads.extend_from_slice(row.payload);
@@ -310,5 +311,6 @@ fn last_row(cut: &mut Cut, last: i64, bump: u64) -> Result<Option<Row>, RestoreE
         // etcdutl writes no tombstone after a bump, and hashes include the row.
         tombstone: bump == 0,
         payload: Bytes::new(),
+        stamp: Stamp::default(),
     }))
 }

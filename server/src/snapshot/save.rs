@@ -1,8 +1,10 @@
 //! Writes a snapshot file from an export of the store, as a stream: it needs no room on the member's disk.
 //!
 //! The file begins with pages that depend on all later ones. So the rows are read twice: first to find these pages and
-//! the file's length, then to write the file. Everything here blocks.
+//! the file's length, then to write the file. Stamps have a bucket of their own, which doubles the reads. Everything here
+//! blocks.
 
+use std::cell::RefCell;
 use std::io::{self, Write};
 
 use keystead_mvcc::{Export, ReadError, Revision, Row, Store};
@@ -17,10 +19,23 @@ const READ_BYTES: usize = 1 << 20;
 
 /// The state of a store, ready to be written as a file.
 pub(crate) struct Snapshot {
-    export: Export,
-    last: i64,
+    rows: Rows,
     facts: Facts,
     head: Head,
+}
+
+/// Whether a file has the times and authors of its revisions. Without them it has only what etcd writes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stamps {
+    With,
+    Without,
+}
+
+/// The rows of a file.
+struct Rows {
+    export: RefCell<Export>,
+    last: i64,
+    stamps: Stamps,
 }
 
 impl Snapshot {
@@ -35,9 +50,10 @@ impl Snapshot {
         term: u64,
         last: i64,
         version: &str,
+        stamps: Stamps,
         is_wanted: impl Fn() -> bool,
     ) -> io::Result<Self> {
-        let mut export = store.export().map_err(unreadable)?;
+        let export = store.export().map_err(unreadable)?;
         let cut = export.cut();
         let facts = Facts {
             applied: (cut.position, term),
@@ -46,17 +62,13 @@ impl Snapshot {
             tables: SnapshotTables::read(export.tables()).map_err(io::Error::other)?,
             version: version.to_owned(),
         };
-        let wanted = rows(&mut export, last).map(|row| match is_wanted() {
-            true => row,
-            false => Err(io::ErrorKind::BrokenPipe.into()),
-        });
-        let head = buckets::write(io::sink(), &facts, wanted)?;
-        Ok(Self {
-            export,
+        let rows = Rows {
+            export: RefCell::new(export),
             last,
-            facts,
-            head,
-        })
+            stamps,
+        };
+        let head = rows.write(io::sink(), &facts, is_wanted)?;
+        Ok(Self { rows, facts, head })
     }
 
     /// The length of the file without its digest, a multiple of 4096.
@@ -68,10 +80,10 @@ impl Snapshot {
     ///
     /// # Errors
     /// An error of reading the store or of writing.
-    pub(crate) fn write(mut self, out: impl Write) -> io::Result<()> {
+    pub(crate) fn write(self, out: impl Write) -> io::Result<()> {
         let mut file = Digesting(out, Sha256::new());
         file.write_all(&self.head.encode())?;
-        let head = buckets::write(&mut file, &self.facts, rows(&mut self.export, self.last))?;
+        let head = self.rows.write(&mut file, &self.facts, || true)?;
         if head != self.head {
             return Err(io::Error::other(
                 "the store's file has changed under a read",
@@ -83,31 +95,44 @@ impl Snapshot {
     }
 }
 
-/// Iterates over all rows of an export. An error ends the iteration.
-fn rows(export: &mut Export, last: i64) -> impl Iterator<Item = io::Result<Row>> {
-    export.resume_at(Revision::new(0, 0));
-    let mut batch = Vec::new().into_iter();
-    let mut ended = false;
-    std::iter::from_fn(move || {
-        if let Some(row) = batch.next() {
-            return Some(Ok(row));
-        }
-        if ended {
-            return None;
-        }
-        match export.rows(READ_BYTES) {
-            Ok(rows) => {
-                ended = rows.is_empty();
-                batch = rows.into_iter();
-                batch.next().map(Ok)
+impl Rows {
+    fn write(
+        &self,
+        out: impl Write,
+        facts: &Facts,
+        is_wanted: impl Fn() -> bool,
+    ) -> io::Result<Head> {
+        let wanted = |row: io::Result<Row>| match is_wanted() {
+            true => row,
+            false => Err(io::ErrorKind::BrokenPipe.into()),
+        };
+        let stamped = (self.stamps == Stamps::With).then(|| self.all().map(&wanted));
+        let stamped = stamped.into_iter().flatten();
+        buckets::write(out, facts, self.all().map(&wanted), stamped)
+    }
+
+    /// Iterates over all rows. An error ends the iteration.
+    fn all(&self) -> impl Iterator<Item = io::Result<Row>> {
+        let mut batch = Vec::new().into_iter();
+        let mut next = Some(Revision::new(0, 0));
+        std::iter::from_fn(move || {
+            if let Some(row) = batch.next() {
+                return Some(Ok(row));
             }
-            Err(error) => {
-                ended = true;
-                Some(Err(unreadable(error)))
+            let mut export = self.export.borrow_mut();
+            export.resume_at(next.take()?);
+            match export.rows(READ_BYTES) {
+                Ok(rows) => {
+                    let last = rows.last().map(|row| row.revision);
+                    next = last.map(|last| Revision::new(last.main, last.sub + 1));
+                    batch = rows.into_iter();
+                    batch.next().map(Ok)
+                }
+                Err(error) => Some(Err(unreadable(error))),
             }
-        }
-    })
-    .take_while(move |row| !row.as_ref().is_ok_and(|row| row.revision.main > last))
+        })
+        .take_while(|row| !row.as_ref().is_ok_and(|row| row.revision.main > self.last))
+    }
 }
 
 fn unreadable(error: ReadError) -> io::Error {

@@ -21,8 +21,8 @@ use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
-    Copy as CopyRecord, Cursor, Follow, Lineage, Promotion, RecordKind, Role, RoleStep, Stage,
-    Timeline,
+    Author, Copy as CopyRecord, Cursor, Follow, Lineage, Promotion, Record, RecordKind, Role,
+    RoleStep, Stage, Timeline,
 };
 use keystead_proto::replication::Batch;
 use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
@@ -160,6 +160,9 @@ impl Standby {
             self.check_timeline(batch.timeline.as_ref())?;
             adopt(&member, term, batch.timeline).await?;
         }
+        if records.iter().any(|record| record.author.is_some()) {
+            record_authors(&member, term).await?;
+        }
         if has_changes {
             let follow = Follow {
                 after: Some(after),
@@ -168,7 +171,7 @@ impl Standby {
                 cluster_id: batch.cluster_id,
                 loading: false,
             };
-            propose(&member, term, &follow).await?;
+            propose(&member, term, &follow, Some(Author::default())).await?;
         }
         let place = self.place();
         if place.role != Role::Standby || place.cursor != Some(end) {
@@ -222,6 +225,11 @@ impl Standby {
         if follow.loading && matches!(before.role, Role::Standby | Role::Demoted) {
             step_if_understood(&member, term, Step::BeginLoad(true)).await?;
         }
+        // The oldest rows of a file with stamps may have none. The time of this load would make them the newest.
+        let author = (!difference.has_stamps()).then(Author::default);
+        if difference.has_stamps() {
+            record_authors(&member, term).await?;
+        }
         // The last whole revision is served meanwhile, so its users stay until the end.
         let keeps_users = follow.loading && self.reader.lineage().whole_revision > 0;
         let mut tables = None;
@@ -237,7 +245,7 @@ impl Standby {
             tables = tables.or(copy.tables.take_if(|_| keeps_users));
             unfinished.position += 1;
             advance(&mut follow, &copy, unfinished);
-            propose(&member, term, &follow).await?;
+            propose(&member, term, &follow, author.clone()).await?;
             // The first copy has no rows, and has made a new cluster a standby.
             if unfinished.position == 1 {
                 adopt(&member, term, timeline.clone()).await?;
@@ -250,7 +258,7 @@ impl Standby {
         last.tables = tables;
         advance(&mut follow, &last, cursor);
         follow.loading = false;
-        propose(&member, term, &follow).await
+        propose(&member, term, &follow, author).await
     }
 
     /// Checks that the store has no revision that the source's timeline lacks. Passes if that cannot be told.
@@ -351,9 +359,25 @@ async fn adopt(member: &LocalMember, term: u64, timeline: Option<Timeline>) -> R
     .await
 }
 
-/// A standby with an older member goes on following, without what the step would protect.
+/// Makes the standby store authors, as its source does.
+async fn record_authors(member: &LocalMember, term: u64) -> Result<(), Refusal> {
+    if member.reader.format() >= Format::AUTHORS {
+        return Ok(());
+    }
+    propose_if_understood(member, term, own_record(RecordKind::RecordAuthors, &())).await
+}
+
 async fn step_if_understood(member: &LocalMember, term: u64, step: Step) -> Result<(), Refusal> {
     let record = own_record(RecordKind::RoleStep, &RoleStep { step: Some(step) });
+    propose_if_understood(member, term, record).await
+}
+
+/// A standby with an older member goes on following, without what the record would give it.
+async fn propose_if_understood(
+    member: &LocalMember,
+    term: u64,
+    record: Record,
+) -> Result<(), Refusal> {
     match member.consensus.propose_one_in_term(record, term).await {
         Ok(_) | Err(Refusal::NotUnderstood(_)) => Ok(()),
         Err(refusal) => Err(refusal),
@@ -366,9 +390,18 @@ fn advance(follow: &mut Follow, copy: &CopyRecord, end: Cursor) {
     follow.records = vec![own_record(RecordKind::Copy, copy)];
 }
 
-/// Proposes a record as the leader of `term`, for as long as the flusher needs to make room for it.
-async fn propose(member: &LocalMember, term: u64, follow: &Follow) -> Result<(), StandbyError> {
-    let record = own_record(RecordKind::Follow, follow);
+/// Proposes a record as the leader of `term`, for as long as the flusher needs to make room for it. With an `author`,
+/// revisions that have none from the source are stored as loaded now.
+async fn propose(
+    member: &LocalMember,
+    term: u64,
+    follow: &Follow,
+    author: Option<Author>,
+) -> Result<(), StandbyError> {
+    let record = Record {
+        author,
+        ..own_record(RecordKind::Follow, follow)
+    };
     // The state applies the source's records in spite of the standby's alarms, so they are enforced here.
     if let Some(alarm) = member.reader.alarms().first() {
         return Err(StandbyError::Alarm(alarm.alarm().as_str_name()));

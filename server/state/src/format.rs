@@ -3,7 +3,7 @@
 //! Formats are numbered, and each contains the earlier ones. A cluster moves to a newer format with the first log entry that needs
 //! it, and consensus accepts such an entry only when every member understands it.
 //!
-//! To add a kind of record or a field of a request, raise [`Format::NEWEST`] and return it from [`Format::needed_by`] for the
+//! To add a kind of record or a field of a request, raise [`Format::NEWEST`] and return it from [`Format::needed_to_apply`] for the
 //! records that have the addition, and for a `Follow` that contains one.
 //! A new stored form may be written once [`Reader::format`](crate::Reader::format) allows it.
 
@@ -24,8 +24,10 @@ impl Format {
     pub const REPLICATION: Self = Self(3);
     /// Adds the records `Timeline` and `RoleStep`, and the tables of the lineage and of ending leases.
     pub const TIMELINES: Self = Self(4);
+    /// Adds the author of a record, the stamp of a row, and the record `RecordAuthors`.
+    pub const AUTHORS: Self = Self(5);
     /// The newest format that this release understands.
-    pub const NEWEST: Self = Self::TIMELINES;
+    pub const NEWEST: Self = Self::AUTHORS;
 
     /// The format with this number. An absent number, which reads as 0, stands for the first format.
     pub fn numbered(number: u32) -> Self {
@@ -39,10 +41,20 @@ impl Format {
 
     /// The oldest format that has this record.
     pub fn needed_by(record: &Record) -> Self {
+        match record.author {
+            Some(_) => Self::needed_to_apply(record).max(Self::AUTHORS),
+            None => Self::needed_to_apply(record),
+        }
+    }
+
+    /// The oldest format that gives this record its outcome. A backup or a standby of that format drops the author. For the
+    /// same reason, the authors inside a `Follow` need no format: the state stores them only if the cluster's allows it.
+    pub fn needed_to_apply(record: &Record) -> Self {
         match record.kind() {
             RecordKind::Downgrade => Self::DOWNGRADES,
             RecordKind::Follow | RecordKind::Copy | RecordKind::RoleChange => Self::REPLICATION,
             RecordKind::Timeline | RecordKind::RoleStep => Self::TIMELINES,
+            RecordKind::RecordAuthors => Self::AUTHORS,
             _ => Self::FIRST,
         }
     }

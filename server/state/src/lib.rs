@@ -22,6 +22,7 @@ mod costs;
 mod error;
 mod format;
 mod header;
+pub mod history;
 mod kv;
 mod lease;
 mod member;

@@ -108,6 +108,7 @@ impl SnapshotTables {
 
     /// Encodes the further entries of a store that is restored at `revision`: its leases are ending unless it may
     /// `keep_leases`, and its timeline leaves `parent`. The members must be equal, so the timeline gets its id later.
+    /// No older release has run the new cluster, so it stores authors from the start.
     pub fn restore_entries(
         &self,
         keep_leases: bool,
@@ -123,9 +124,7 @@ impl SnapshotTables {
             };
             entries.push((LINEAGE, lineage::KEY.to_vec(), lineage::encode(&lineage)));
         }
-        if !entries.is_empty() {
-            entries.push(member::encode_format(Format::TIMELINES));
-        }
+        entries.push(member::encode_format(Format::AUTHORS));
         entries.into_iter().map(entry).collect()
     }
 }

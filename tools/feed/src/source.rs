@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use keystead_client::relay::{Relay, StreamEndpoint};
+use keystead_client::relay::{Relay, StreamEndpoint, save_snapshot_with_authors};
 use keystead_client::{self as client, CallOptions, Client};
 use keystead_proto::internal::{Cursor, Timeline};
 use keystead_server::snapshot::{FileCut, cut};
@@ -127,7 +127,7 @@ impl Source {
     ) -> Result<FileCut, FeedError> {
         let client = self.client.with_deadline(PART_LIMIT);
         let mut is_same_member = None;
-        let saving = client.save_snapshot(file, |_| {
+        let saving = save_snapshot_with_authors(&client, file, |_| {
             is_same_member.get_or_insert_with(|| endpoint.is_current());
         });
         saving.await.map_err(|error| match error.kind {

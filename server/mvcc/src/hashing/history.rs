@@ -88,6 +88,7 @@ impl History {
             let header = Header {
                 previous: row.previous,
                 tombstone: row.tombstone,
+                stamp: &row.stamp,
             };
             each(row.revision, header, &row.payload);
         }

@@ -102,6 +102,18 @@ impl Entry {
         self.packed_older().iter().map(|version| version.unpack())
     }
 
+    /// The versions before `before` that a compaction at `compacted` keeps, newest first.
+    pub fn kept_before(&self, before: Revision, compacted: i64) -> impl Iterator<Item = Version> {
+        let older = self.packed_older();
+        let older = &older[..older.partition_point(|it| it.unpack().revision < before)];
+        let head = Some(self.head()).filter(|head| head.revision < before);
+        let oldest = self.version_at(compacted);
+        let oldest = oldest.filter(|it| !it.tombstone || it.revision.main == compacted);
+        head.into_iter()
+            .chain(older.iter().rev().map(|it| it.unpack()))
+            .take_while(move |it| it.revision.main > compacted || Some(*it) == oldest)
+    }
+
     /// Adds a newer version.
     pub fn advance(&mut self, revision: Revision, head: Option<&Meta>) {
         let older = &mut self.rare.get_or_insert_default().older;

@@ -91,6 +91,26 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         });
     }
 
+    /// Calls `each` for the versions before `before` of the keys of `range`, tombstones included, as a compaction at
+    /// `compacted` leaves them. The versions of a key come newest first, until `each` returns false for one.
+    ///
+    /// One call ends with the key at which it has seen `max` keys or versions. Call again until the cursor is done.
+    pub fn scan_versions(
+        &self,
+        range: KeyRange<'_>,
+        (before, compacted): (Revision, i64),
+        cursor: &mut Cursor,
+        max: usize,
+        mut each: impl FnMut(Revision) -> bool,
+    ) {
+        let mut seen = 0;
+        self.walk(range, false, cursor, max, |leaf, i| {
+            let versions = leaf.entry(i).kept_before(before, compacted);
+            seen += versions.take_while(|it| each(it.revision)).count();
+            seen < max
+        });
+    }
+
     /// The number of keys of `range` that are live at revision `at`, without a scan.
     ///
     /// `None` when `at` is too old for that. Then the caller must count in steps with

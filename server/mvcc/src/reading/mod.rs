@@ -7,3 +7,4 @@ pub(crate) mod read_view;
 pub(crate) mod scan;
 pub(crate) mod store;
 pub(crate) mod version_sizes;
+mod versions;

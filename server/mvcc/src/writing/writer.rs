@@ -3,6 +3,7 @@
 //! ```text
 //! begin .. put/delete_range .. commit    one record, at most one new revision
 //! copy                                   a row of another store, at its revision there
+//! set_stamp                              what the following rows are stored with
 //! set, compact                           small tables, compaction
 //! seal                                   ends the entry: readers see it, the flusher may write it
 //! ```
@@ -18,7 +19,7 @@ use crate::index::{Cursor, KeyRange};
 use crate::reading::read_view::ReadView;
 use crate::reading::store::impl_read;
 use crate::shared::{KEYS_PER_LOCK, SealedEntry, Shared, TableChange};
-use crate::{KeyValueRef, Meta, Page, Query, Read, ReadError, Revision, Row, Table};
+use crate::{KeyValueRef, Meta, Page, Query, Read, ReadError, Revision, Row, Stamp, Table};
 
 /// Rows are encoded into memory blocks of this size. Rows leave memory in the same order, so a block is freed as a
 /// whole. A payload longer than half a block gets its own allocation.
@@ -37,6 +38,7 @@ pub struct Writer {
     first_compaction: Option<i64>,
     rows: Vec<Row>,
     tables: Vec<TableChange>,
+    stamp: Stamp,
 }
 
 /// What a log entry changed.
@@ -66,6 +68,7 @@ impl Writer {
             first_compaction: None,
             rows: Vec::new(),
             tables: Vec::new(),
+            stamp: Stamp::default(),
         }
     }
 
@@ -86,6 +89,16 @@ impl Writer {
     /// The store's revision, with the current entry.
     pub fn revision(&self) -> i64 {
         self.revision
+    }
+
+    /// Stores all rows from now on with this stamp.
+    pub fn set_stamp(&mut self, stamp: Stamp) {
+        self.stamp = stamp;
+    }
+
+    /// The stamp of the next row.
+    pub fn stamp(&self) -> &Stamp {
+        &self.stamp
     }
 
     /// Appends a row of another store with its revisions and version, and returns the version that it replaces.
@@ -207,6 +220,7 @@ impl Writer {
             previous,
             tombstone,
             payload,
+            stamp: self.stamp.clone(),
         });
     }
 

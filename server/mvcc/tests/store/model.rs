@@ -86,6 +86,7 @@ impl Model {
             previous: previous.map(|meta| meta.mod_revision),
             tombstone: false,
             payload: payload.encode(),
+            stamp: Default::default(),
         };
         self.rows.push(row.clone());
         self.content().insert(key.to_vec(), row);
@@ -104,6 +105,7 @@ impl Model {
                 revision: self.next(),
                 previous: Some(row.revision),
                 tombstone: true,
+                stamp: Default::default(),
                 payload: KeyValueRef {
                     key,
                     ..Default::default()

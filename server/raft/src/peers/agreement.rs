@@ -2,10 +2,15 @@
 //!
 //! Each member says in every handshake which formats it understands. The member that proposes a record checks it, and the leader
 //! checks forwarded records again. See `keystead_state::Format`.
+//!
+//! A record does not need its author, so it loses that instead of being refused. An author raises the format only in a new
+//! cluster: an upgraded one must be able to go back until its operator decides otherwise.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use keystead_mvcc::Read as _;
 use keystead_proto::internal::Record;
 use keystead_state::{Format, Reader, Refusal, keep_known_fields};
 use parking_lot::Mutex;
@@ -17,6 +22,10 @@ pub(crate) struct Agreement {
     reader: Reader,
     /// The newest format of each member, from the last handshake with it.
     understood: Mutex<BTreeMap<u64, Format>>,
+    /// Whether this member has had a write while no key was ever written.
+    had_first_write: AtomicBool,
+    /// Whether it has met a member that knows no authors.
+    met_older: AtomicBool,
 }
 
 impl Agreement {
@@ -25,6 +34,8 @@ impl Agreement {
             me,
             reader,
             understood: Mutex::default(),
+            had_first_write: AtomicBool::new(false),
+            met_older: AtomicBool::new(false),
         }
     }
 
@@ -39,6 +50,9 @@ impl Agreement {
     /// The member is too old for the cluster, so its connection must be closed. The text is for the operators of both.
     pub(crate) fn meet(&self, member: u64, newest: Format) -> Result<(), String> {
         self.understood.lock().insert(member, newest);
+        if newest < Format::AUTHORS {
+            self.met_older.store(true, Ordering::Relaxed);
+        }
         let in_use = self.in_use();
         if newest < in_use {
             return Err(format!(
@@ -56,9 +70,56 @@ impl Agreement {
     pub(crate) fn admit(
         &self,
         record: &mut Record,
-        members: impl FnOnce() -> Vec<u64>,
+        members: impl Fn() -> Vec<u64>,
     ) -> Result<(), Refusal> {
         keep_known_fields(record).map_err(not_understood)?;
+        if record.author.is_some() && self.in_use() < Format::AUTHORS && !self.is_new_cluster() {
+            record.author = None;
+        }
+        self.agree(record, members)
+    }
+
+    /// Like [`admit`](Self::admit), for a record that a member forwarded whose newest format is `sender`.
+    ///
+    /// # Errors
+    /// [`Refusal::NotUnderstood`].
+    pub(crate) fn admit_forwarded(
+        &self,
+        encoded: Bytes,
+        sender: Format,
+        members: impl Fn() -> Vec<u64>,
+    ) -> Result<Record, Refusal> {
+        let sent_bytes = encoded.len();
+        let mut record = Record::decode(encoded).map_err(not_understood)?;
+        keep_known_fields(&mut record).map_err(not_understood)?;
+        // Members of the first format pass on whatever fields their clients send. Later ones send only fields with a meaning.
+        if sender > Format::FIRST && record.encoded_len() != sent_bytes {
+            return Err(not_understood(
+                "a record has a field that the leader's release does not know",
+            ));
+        }
+        self.agree(&mut record, members)?;
+        Ok(record)
+    }
+
+    /// Whether the cluster got its first key from this release, as far as this member has seen. The answer lasts, because a
+    /// founder may start only after the first writes.
+    fn is_new_cluster(&self) -> bool {
+        if self.reader.store().current() == 1 {
+            self.had_first_write.store(true, Ordering::Relaxed);
+        }
+        self.had_first_write.load(Ordering::Relaxed) && !self.met_older.load(Ordering::Relaxed)
+    }
+
+    /// Checks that all members understand the record, if necessary without its author.
+    fn agree(&self, record: &mut Record, members: impl Fn() -> Vec<u64>) -> Result<(), Refusal> {
+        match self.check(record, &members) {
+            Err(_) if record.author.take().is_some() => self.check(record, &members),
+            checked => checked,
+        }
+    }
+
+    fn check(&self, record: &Record, members: impl Fn() -> Vec<u64>) -> Result<(), Refusal> {
         let needed = Format::needed_by(record);
         if needed == Format::FIRST || needed <= self.in_use() {
             return Ok(());
@@ -77,28 +138,6 @@ impl Agreement {
             )));
         }
         Ok(())
-    }
-
-    /// Like [`admit`](Self::admit), for a record that a member forwarded whose newest format is `sender`.
-    ///
-    /// # Errors
-    /// [`Refusal::NotUnderstood`].
-    pub(crate) fn admit_forwarded(
-        &self,
-        encoded: Bytes,
-        sender: Format,
-        members: impl FnOnce() -> Vec<u64>,
-    ) -> Result<Record, Refusal> {
-        let sent_bytes = encoded.len();
-        let mut record = Record::decode(encoded).map_err(not_understood)?;
-        self.admit(&mut record, members)?;
-        // Members of the first format pass on whatever fields their clients send. Later ones send only fields with a meaning.
-        if sender > Format::FIRST && record.encoded_len() != sent_bytes {
-            return Err(not_understood(
-                "a record has a field that the leader's release does not know",
-            ));
-        }
-        Ok(record)
     }
 }
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, Export, ReadError, Revision, Row};
 use keystead_proto::peer::{
@@ -189,5 +189,6 @@ fn row(row: Row) -> SnapshotRow {
         previous: row.previous.map(revision),
         tombstone: row.tombstone,
         payload: row.payload,
+        stamp: Bytes::copy_from_slice(&row.stamp),
     }
 }

@@ -8,9 +8,10 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use keystead_proto::internal::Record;
 use keystead_proto::peer::{self, Reason, answer, ask};
 use keystead_state::{Outcome, Refusal};
 use openraft::errors::ClientWriteError;
@@ -332,12 +333,13 @@ impl Proposer {
     async fn propose(&mut self, term: u64, draft: EntryDraft, permit: InFlightPermit) {
         let EntryDraft {
             since,
-            records,
+            mut records,
             origins,
             waiters,
             term_bound,
         } = draft;
         let replies = Replies::to(waiters);
+        set_times(&mut records);
         let stored = encoding::command(records, origins);
         self.note_proposed(since, stored.len(), &replies);
         let proposal = Proposal {
@@ -396,6 +398,15 @@ impl Proposer {
                 replies.refuse(&refusal(*since));
             }
         }
+    }
+}
+
+/// Only the leader dates records, so that their times follow the order of the log however the members' clocks differ.
+fn set_times(records: &mut [Record]) {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let time_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
+    for author in records.iter_mut().filter_map(|it| it.author.as_mut()) {
+        author.time_ms = time_ms;
     }
 }
 

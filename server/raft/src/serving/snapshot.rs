@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use keystead_checksum::crc32c_append;
-use keystead_mvcc::{Cut, Import, Imported, Revision, Row, Table, TableEntry};
+use keystead_mvcc::{Cut, Import, Imported, Revision, Row, Stamp, Table, TableEntry};
 use keystead_proto::peer::{
     Answer, Ask, Pong, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
     answer, ask,
@@ -264,6 +264,7 @@ fn row(row: SnapshotRow) -> io::Result<Row> {
         previous: row.previous.map(parse),
         tombstone: row.tombstone,
         payload: row.payload,
+        stamp: Stamp::new(&row.stamp),
     })
 }
 

@@ -372,6 +372,7 @@ mod tests {
             user: "root".to_owned(),
             auth_revision: 7,
             own: true,
+            author: Some(internal::Author::default()),
         };
         let went_in = vec![record(b"one"), record(b""), record(b"three")];
         assert_eq!(

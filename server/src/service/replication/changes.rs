@@ -215,7 +215,7 @@ fn change(mut entry: AppliedEntry, last_write: u64) -> Change {
         entry.records.clear();
     }
     entry.records.retain(is_passed_on);
-    let format = entry.records.iter().map(Format::needed_by).max();
+    let format = entry.records.iter().map(Format::needed_to_apply).max();
     Change {
         position: entry.position,
         digest: entry.digest,
@@ -234,7 +234,7 @@ fn is_passed_on(record: &Record) -> bool {
         UserAdd | UserDelete | UserChangePassword | UserGrantRole | UserRevokeRole => true,
         RoleAdd | RoleDelete | RoleGrantPermission | RoleRevokePermission => true,
         MemberAttributes | ClusterVersion | Downgrade | Authenticate => false,
-        Follow | Copy | RoleChange | Timeline | RoleStep | Unspecified => false,
+        Follow | Copy | RoleChange | Timeline | RoleStep | RecordAuthors | Unspecified => false,
     }
 }
 

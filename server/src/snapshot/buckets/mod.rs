@@ -11,7 +11,10 @@
 //! members_removed  id in hexadecimal                           ->  anything
 //! cluster          clusterVersion, downgrade
 //! meta             consistent_index, term, confState, storageVersion, scheduledCompactRev, finishedCompactRev
+//! keystead_stamps  revision 8                                  ->  the stamp of its rows
 //! ```
+//! Only the files of backups and standbys have the last bucket, which etcd ignores.
+//!
 //! Integers are big-endian. `term`, `confState` and `cluster` exist since etcd 3.5, `storageVersion` since 3.6.
 
 mod read;
@@ -35,6 +38,7 @@ pub mod bucket {
     pub const MEMBERS: &str = "members";
     pub const MEMBERS_REMOVED: &str = "members_removed";
     pub const META: &str = "meta";
+    pub const STAMPS: &str = "keystead_stamps";
 }
 
 /// The names of single records.

@@ -1,6 +1,9 @@
 //! Reads the buckets of a snapshot or of a member's database, written by Keystead or by etcd 3.4 to 3.7.
 
-use keystead_mvcc::{KeyValueRef, Revision};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::{io, thread};
+
+use keystead_mvcc::{KeyValueRef, Revision, Stamp};
 use keystead_proto::authpb::{Role, User};
 use keystead_proto::etcdserverpb::AlarmMember;
 use keystead_state::{LeaseInfo, SnapshotTables};
@@ -9,6 +12,9 @@ use prost::Message;
 use super::{Facts, LeaseRecord, bucket, key};
 use crate::snapshot::bolt::{Bucket, Damage, Reader};
 use crate::snapshot::file_error::FileProblem;
+
+/// How many stamps are read ahead of their rows.
+const STAMPS_AHEAD: usize = 4096;
 
 /// The buckets of a file.
 pub struct Buckets {
@@ -65,6 +71,43 @@ impl Buckets {
     ) -> Result<(), E> {
         self.walk(bucket::KEY, |key, payload| {
             each(FileRow::read(key, payload)?)
+        })
+    }
+
+    /// Whether the file has the times and authors of its revisions.
+    pub fn has_stamps(&self) -> bool {
+        self.names().any(|name| name == bucket::STAMPS)
+    }
+
+    /// Like [`rows`](Self::rows), with the stamp of each row. Another thread walks the stamps beside the rows.
+    ///
+    /// # Errors
+    /// Those of [`rows`](Self::rows).
+    pub fn stamped_rows<E: From<FileProblem> + From<Damage>>(
+        &self,
+        mut each: impl FnMut(FileRow, Stamp) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (sender, stamps) = sync_channel(STAMPS_AHEAD);
+        thread::scope(|scope| {
+            let reading = scope.spawn(move || self.send_stamps(&sender));
+            // After an error, the dropped receiver ends the other thread.
+            let mut stamps = stamps.into_iter().peekable();
+            self.rows(|row| {
+                let main = row.revision.main;
+                while stamps.next_if(|(revision, _)| *revision < main).is_some() {}
+                let found = stamps.peek().filter(|(revision, _)| *revision == main);
+                each(row, found.map(|it| it.1.clone()).unwrap_or_default())
+            })?;
+            stamps.for_each(drop);
+            Ok(reading.join().expect("reading a file does not panic")?)
+        })
+    }
+
+    fn send_stamps(&self, stamps: &SyncSender<(i64, Stamp)>) -> Result<(), FileProblem> {
+        self.walk(bucket::STAMPS, |key, stamp| {
+            let revision = number(key).ok_or_else(|| FileProblem::record(bucket::STAMPS, key))?;
+            let sent = stamps.send((revision.cast_signed(), Stamp::new(stamp)));
+            sent.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe).into())
         })
     }
 
@@ -189,7 +232,6 @@ fn lease(value: &[u8]) -> Option<(i64, LeaseInfo)> {
 #[cfg(test)]
 mod tests {
     use std::fs::File;
-    use std::io;
     use std::os::unix::fs::FileExt as _;
 
     use keystead_mvcc::Row;
@@ -203,7 +245,7 @@ mod tests {
         let file = tempfile::tempfile().expect("a file");
         let rows = rows.iter().cloned().map(Ok::<_, io::Error>);
         let mut pages = Vec::new();
-        let head = write(&mut pages, facts, rows).expect("written");
+        let head = write(&mut pages, facts, rows.clone(), rows).expect("written");
         file.write_all_at(&[head.encode(), pages].concat(), 0)
             .expect("written");
         file
@@ -244,6 +286,7 @@ mod tests {
                 ..KeyValueRef::default()
             }
             .encode(),
+            stamp: Stamp::new(if tombstone { b"by ann" } else { b"" }),
         };
         let rows = [row(12, false), row(13, true)];
         let reader =
@@ -251,12 +294,13 @@ mod tests {
         let buckets = Buckets::find(reader).expect("an etcd file");
         assert_eq!(buckets.facts().expect("readable"), facts);
         let mut found = Vec::new();
-        let each = |row: FileRow| {
+        let each = |row: FileRow, stamp: Stamp| {
             assert_eq!(row.key, b"k");
+            assert_eq!(stamp, rows[found.len()].stamp);
             found.push((row.revision.main, row.revision.sub, row.tombstone));
             Ok::<_, FileProblem>(())
         };
-        buckets.rows(each).expect("readable");
+        buckets.stamped_rows(each).expect("readable");
         assert_eq!(found, [(12, 1, false), (13, 1, true)]);
     }
 

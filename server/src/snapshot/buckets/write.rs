@@ -14,7 +14,8 @@ use serde_json::json;
 use super::{Facts, LeaseRecord, bucket, key};
 use crate::snapshot::bolt::{Head, Writer};
 
-/// Writes the file without its head, and returns that. `rows` must be in ascending order of revision.
+/// Writes the file without its head, and returns that. `rows` must be in ascending order of revision. `stamped` are
+/// the same rows again if the file must have their stamps, and otherwise none.
 ///
 /// # Errors
 /// An error of `rows` or of writing. The file is then unusable.
@@ -22,6 +23,7 @@ pub fn write(
     out: impl Write,
     facts: &Facts,
     rows: impl Iterator<Item = io::Result<Row>>,
+    stamped: impl Iterator<Item = io::Result<Row>>,
 ) -> io::Result<Head> {
     let tables = &facts.tables;
     let alarms = tables
@@ -41,6 +43,10 @@ pub fn write(
     file.bucket(bucket::AUTH_USERS, sorted(tables.users.iter().map(user)))?;
     file.bucket(bucket::CLUSTER, sorted(cluster(facts)))?;
     file.bucket(bucket::KEY, rows)?;
+    let mut stamps = stamps(stamped).peekable();
+    if stamps.peek().is_some() {
+        file.bucket(bucket::STAMPS, stamps)?;
+    }
     file.bucket(bucket::LEASE, sorted(leases))?;
     file.bucket(bucket::MEMBERS, sorted(tables.members.iter().map(member)))?;
     file.bucket(bucket::MEMBERS_REMOVED, sorted(std::iter::empty()))?;
@@ -54,6 +60,19 @@ fn sorted(entries: impl Iterator<Item = Entry>) -> impl Iterator<Item = io::Resu
     let mut entries: Vec<_> = entries.collect();
     entries.sort();
     entries.into_iter().map(Ok)
+}
+
+/// One entry for each revision that has a stamp.
+fn stamps(rows: impl Iterator<Item = io::Result<Row>>) -> impl Iterator<Item = io::Result<Entry>> {
+    let mut last = None;
+    rows.filter_map(move |row| {
+        let entry = |row: Row| {
+            let main = row.revision.main;
+            let is_new = !row.stamp.is_empty() && last.replace(main) != Some(main);
+            is_new.then(|| (main.to_be_bytes().to_vec(), row.stamp.to_vec()))
+        };
+        row.map(entry).transpose()
+    })
 }
 
 fn cluster(facts: &Facts) -> impl Iterator<Item = Entry> {

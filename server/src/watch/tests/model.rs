@@ -139,6 +139,7 @@ fn row(revision: Revision, key: &[u8], value: Option<&[u8]>, previous: Option<&R
         previous: previous.map(|row| row.revision),
         tombstone: value.is_none(),
         payload: payload.encode(),
+        stamp: Default::default(),
     }
 }
 

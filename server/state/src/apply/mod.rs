@@ -137,13 +137,16 @@ impl State {
         &mut self,
         position: u64,
         applied: Bytes,
-        requests: Requests,
+        mut requests: Requests,
     ) -> Result<Applied, Fatal> {
         let mut changes = Changes::default();
         let (role_before, lineage_before) = (self.role_state, self.lineage.clone());
         if requests.format > Format::FIRST {
             let mut members = self.shared.members.write();
             members.use_format(&mut self.writer, requests.format);
+        }
+        if self.shared.members.read().format() < Format::AUTHORS {
+            requests.commands.iter_mut().for_each(Command::drop_stamps);
         }
         let mut outcomes = Vec::with_capacity(requests.commands.len());
         let mut left_bytes = self.answer_bytes;
@@ -241,6 +244,7 @@ impl State {
         };
         let lessor = &shared.lessor;
         let caller = command.requester.client();
+        writer.set_stamp(command.stamp);
         Ok(match command.request {
             Request::Put(request) => {
                 admit(Effect::Grows)?;
@@ -359,6 +363,8 @@ impl State {
             Request::Demote => self.demote(changes)?,
             Request::Timeline(timeline) => self.identify(timeline),
             Request::RoleStep(step) => self.step(step, position, changes)?,
+            // Its entry has raised the format.
+            Request::RecordAuthors => self.done(),
         })
     }
 

@@ -45,7 +45,11 @@ impl State {
             self.role_state.role = Role::Loading;
             self.shared.publish_role(self.role_state);
         }
-        for command in follow.commands {
+        let loaded = self.writer.stamp().clone();
+        for mut command in follow.commands {
+            if command.stamp.is_empty() || failpoint!(DropSourceAuthor) {
+                command.stamp = loaded.clone();
+            }
             let unanswered = &mut Allowance::new(0);
             let _as_at_the_source =
                 self.outcome(command, Log::Source, position, changes, unanswered)?;

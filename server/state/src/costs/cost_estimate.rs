@@ -50,6 +50,7 @@ impl CostEstimate<'_> {
             Request::Compaction(_)
             | Request::Timeline(_)
             | Request::RoleStep(_)
+            | Request::RecordAuthors
             | Request::Demote
             | Request::LeaseGrant(_)
             | Request::Alarm(_)

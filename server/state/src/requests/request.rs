@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use keystead_mvcc::Stamp;
 use keystead_proto::etcdserverpb::{
     AlarmRequest, CompactionRequest, DeleteRangeRequest, LeaseCheckpointRequest, LeaseGrantRequest,
     LeaseRevokeRequest, Member, PutRequest, TxnRequest,
@@ -17,6 +18,7 @@ use crate::Caller;
 use crate::auth::AuthRequest;
 use crate::error::Fatal;
 use crate::format::Format;
+use crate::history::stamp;
 use crate::member;
 use crate::standby::copy::Copied;
 
@@ -32,6 +34,8 @@ pub struct Requests {
 pub(crate) struct Command {
     pub(crate) request: Request,
     pub(crate) requester: Requester,
+    /// What its rows are stored with.
+    pub(crate) stamp: Stamp,
 }
 
 /// Who made a request.
@@ -64,6 +68,7 @@ pub(crate) enum Request {
     Demote,
     Timeline(Timeline),
     RoleStep(Step),
+    RecordAuthors,
 }
 
 /// A decoded `Follow`.
@@ -99,7 +104,20 @@ impl Request {
             | Self::Promote { .. }
             | Self::Demote
             | Self::Timeline(_)
-            | Self::RoleStep(_) => false,
+            | Self::RoleStep(_)
+            | Self::RecordAuthors => false,
+        }
+    }
+}
+
+impl Command {
+    /// Removes all stamps, for a cluster whose format has none.
+    pub(crate) fn drop_stamps(&mut self) {
+        self.stamp = Stamp::default();
+        match &mut self.request {
+            Request::Follow(follow) => follow.commands.iter_mut().for_each(Self::drop_stamps),
+            Request::Copy(copied) => copied.drop_stamps(),
+            _ => {}
         }
     }
 }
@@ -144,6 +162,7 @@ impl Requests {
         let command = Command {
             request: Request::Membership(members),
             requester: Requester::Member,
+            stamp: Stamp::default(),
         };
         Self {
             commands: vec![command],
@@ -162,7 +181,11 @@ fn command(record: &Record) -> Result<Command, Fatal> {
         }
     };
     let request = request(record, &mut ())?;
-    Ok(Command { request, requester })
+    Ok(Command {
+        request,
+        requester,
+        stamp: stamp::of(record),
+    })
 }
 
 /// Sees the message in a record's payload.
@@ -244,6 +267,10 @@ pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Req
         RecordKind::RoleStep => {
             let RoleStep { step } = decode(record, inspect)?;
             Request::RoleStep(step.ok_or_else(|| invalid(record, "it has no step"))?)
+        }
+        RecordKind::RecordAuthors => {
+            inspect.decoded(&());
+            Request::RecordAuthors
         }
         RecordKind::Unspecified => return Err(Fatal::UnknownKind(record.kind)),
     })

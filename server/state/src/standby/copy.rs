@@ -3,7 +3,7 @@
 //!
 //! A copy is checked when it is decoded, so one that no store could hold is refused before it enters the log.
 
-use keystead_mvcc::{KeyValueRef, Revision, Writer};
+use keystead_mvcc::{KeyValueRef, Revision, Stamp, Writer};
 use keystead_proto::etcdserverpb::AlarmMember;
 use keystead_proto::internal::{self, CopiedRow};
 use prost::Message;
@@ -77,7 +77,15 @@ impl Copied {
         (copy.rows.len() + copy.leases.len() + copy.ended_leases.len()) as u64 + others
     }
 
-    /// Writes the leases and the rows. The caller must have checked [`revision_after`](Self::revision_after).
+    /// Removes the stamps of the rows.
+    pub(crate) fn drop_stamps(&mut self) {
+        for row in &mut self.message.rows {
+            row.stamp.clear();
+        }
+    }
+
+    /// Writes the leases and the rows. A row without a stamp gets the writer's. The caller must have checked
+    /// [`revision_after`](Self::revision_after).
     pub(crate) fn write(
         &self,
         writer: &mut Writer,
@@ -88,7 +96,12 @@ impl Copied {
         for lease in &copy.leases {
             lease::adopt(writer, lessor, (lease.id, lease.ttl_secs), changes);
         }
+        let loaded = writer.stamp().clone();
         for row in &copy.rows {
+            writer.set_stamp(match row.stamp.is_empty() {
+                true => loaded.clone(),
+                false => Stamp::new(&row.stamp),
+            });
             write_row(writer, lessor, row, changes);
         }
         for id in &copy.ended_leases {

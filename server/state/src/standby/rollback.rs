@@ -49,6 +49,7 @@ pub(crate) fn roll_back(
             sub,
             tombstone: old.is_none(),
             key_value: kv.encode(),
+            ..CopiedRow::default()
         });
     }
     for row in &rows {

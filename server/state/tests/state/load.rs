@@ -26,6 +26,7 @@ fn difference(standby: &Machine, source: &mut Machine) -> Result<Vec<CopyRecord>
     let mut export = source.reader.store().export()?;
     let rows = export.rows(usize::MAX)?;
     let rows = rows.iter().map(|row| SourceRow {
+        stamp: &row.stamp,
         revision: row.revision,
         tombstone: row.tombstone,
         payload: &row.payload,

@@ -8,6 +8,7 @@ mod auth_records;
 mod check;
 mod compaction;
 mod determinism;
+mod history;
 mod kv;
 mod lease;
 mod load;

@@ -123,6 +123,7 @@ fn row((event, sub): (&Event, u32)) -> CopiedRow {
         sub,
         tombstone,
         key_value: stored.encode_to_vec().into(),
+        ..CopiedRow::default()
     }
 }
 

@@ -92,5 +92,6 @@ pub(super) fn key_row(key: &[u8], meta: &Meta) -> Row {
         previous: None,
         tombstone: false,
         payload: kv.encode(),
+        stamp: Default::default(),
     }
 }

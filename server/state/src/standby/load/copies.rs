@@ -105,12 +105,13 @@ impl Copies {
             self.delete_gone();
         }
         let full = (main > self.newest && self.row_bytes >= COPY_BYTES).then(|| self.take_rows());
-        self.row_bytes += row.payload.len() + ROW_OVERHEAD_BYTES;
+        self.row_bytes += row.payload.len() + row.stamp.len() + ROW_OVERHEAD_BYTES;
         self.push(CopiedRow {
             main,
             sub: row.revision.sub,
             tombstone: row.tombstone,
             key_value: Bytes::copy_from_slice(row.payload),
+            stamp: Bytes::copy_from_slice(row.stamp),
         });
         full
     }
@@ -147,6 +148,7 @@ impl Copies {
                 sub: self.rows.last().map_or(0, |last| last.sub + 1),
                 tombstone: true,
                 key_value: tombstone.encode(),
+                ..CopiedRow::default()
             });
         }
     }

@@ -24,6 +24,8 @@ pub struct SourceRow<'a> {
     pub tombstone: bool,
     /// The encoded `KeyValue`.
     pub payload: &'a [u8],
+    /// The time and the author. Empty if the snapshot has none.
+    pub stamp: &'a [u8],
 }
 
 /// Why a store cannot be brought to the state of a snapshot. The store is unchanged.
