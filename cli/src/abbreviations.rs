@@ -13,6 +13,7 @@ const GENERATIONS: [&str; 4] = [
     "backup standby",
     "cert init maintenance manual status template",
     "top",
+    "export history import undo",
 ];
 
 /// Gives each command, as hidden aliases, the abbreviations that a newer command has made ambiguous.

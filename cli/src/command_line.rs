@@ -22,9 +22,12 @@ use crate::commands::dns::Dns;
 use crate::commands::downgrade::Downgrade;
 use crate::commands::elect::Elect;
 use crate::commands::endpoint::Endpoint;
+use crate::commands::export::Export;
 use crate::commands::get::Get;
 use crate::commands::hashkv::Hashkv;
 use crate::commands::init::Init;
+use crate::commands::history::History;
+use crate::commands::import::Import;
 use crate::commands::lease::Lease;
 use crate::commands::lock::Lock;
 use crate::commands::maintenance::Maintenance;
@@ -45,6 +48,7 @@ use crate::commands::template::TemplateCommand;
 use crate::commands::top::Top;
 use crate::commands::txn::Txn;
 use crate::commands::ui::Ui;
+use crate::commands::undo::Undo;
 use crate::commands::user::User;
 use crate::commands::watch::Watch;
 use crate::context::Context;
@@ -77,6 +81,10 @@ enum Command {
     Del(Del),
     Txn(Txn),
     Watch(Watch),
+    History(History),
+    Undo(Undo),
+    Export(Export),
+    Import(Import),
     Compaction(Compaction),
     #[command(subcommand)]
     Lease(Lease),
@@ -217,6 +225,10 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Del(del) => del.run(context).await,
         Command::Txn(txn) => txn.run(context).await,
         Command::Watch(watch) => watch.run(context).await,
+        Command::History(history) => history.run(context).await,
+        Command::Undo(undo) => undo.run(context).await,
+        Command::Export(export) => export.run(context).await,
+        Command::Import(import) => import.run(context).await,
         Command::Compaction(compaction) => compaction.run(context).await,
         Command::Lease(lease) => lease.run(context).await,
         Command::Lock(lock) => lock.run(context).await,

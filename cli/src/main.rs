@@ -20,12 +20,14 @@ mod member_name;
 mod moment;
 mod option_order;
 mod output;
+mod past;
 mod pflag;
 mod program_output;
 mod progress_bar;
 mod serve;
 mod service_log;
 mod terminal;
+mod text_file;
 mod version;
 mod warning_rate;
 

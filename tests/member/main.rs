@@ -10,6 +10,7 @@
 //! - `conformance`: the same requests to etcd and Keystead, with equal answers.
 //! - `corruption`: members whose data differ from those of the others.
 //! - `crash`: members that are killed under load.
+//! - `history`: the times and authors of revisions, undo, export and import.
 //! - `mishaps`: single faults at critical moments.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
@@ -33,6 +34,7 @@ mod command_line;
 mod conformance;
 mod corruption;
 mod crash;
+mod history;
 mod mishaps;
 mod nameserver;
 mod power;

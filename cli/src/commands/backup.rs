@@ -95,7 +95,7 @@ pub struct Restore {
     /// Restore the last state that had this revision
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..), conflicts_with = "time")]
     revision: Option<i64>,
-    /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, or '10m ago'
+    /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, '10m ago', or the output of `date`
     #[arg(long, value_name = "TIME", value_parser = moment::parse)]
     time: Option<Moment>,
     /// Use only this chain. It is needed if a restored cluster has used a revision again
@@ -251,7 +251,7 @@ async fn verify(from: &Readable, printer: Printer, scratch: &Path) -> Result<()>
 }
 
 /// Runs `work` with a private temporary directory, which is also removed after a signal.
-async fn with_scratch(work: impl AsyncFnOnce(&Path) -> Result<()>) -> Result<()> {
+pub async fn with_scratch(work: impl AsyncFnOnce(&Path) -> Result<()>) -> Result<()> {
     let mut signals = StopSignals::listen()?;
     let scratch = Scratch::new()?;
     tokio::select! {

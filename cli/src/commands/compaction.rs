@@ -5,13 +5,14 @@ use keystead_client::Compact;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
+use crate::past::Past;
 
-/// Deletes the history before a revision
+/// Deletes the history before a revision or a time
 #[derive(Args)]
 #[command(after_help = "Example: keystead compaction 1000")]
 pub struct Compaction {
-    /// The oldest revision to keep
-    #[arg(value_name = "REVISION", num_args = 0.., allow_negative_numbers = true)]
+    /// The oldest revision or time to keep
+    #[arg(value_name = "REVISION|TIME", num_args = 0.., allow_negative_numbers = true)]
     args: Vec<String>,
     /// Wait until the history is removed from the store
     #[arg(long)]
@@ -25,9 +26,10 @@ impl Compaction {
                 "compaction command needs 1 argument",
             ));
         };
-        let revision = revision
+        let past: Past = revision
             .parse()
             .map_err(|why| CommandError::new(Exit::Error, format!("{revision:?}: {why}")))?;
+        let revision = past.last(&context.client, false).await?;
         let compact = Compact {
             revision,
             physical: self.physical,

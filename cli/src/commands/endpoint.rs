@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::output::answer::{Answer, Health};
+use crate::past::Past;
 use crate::terminal::report;
 
 /// Checks each endpoint separately
@@ -32,9 +33,9 @@ enum Query {
     /// Shows the hash of the keys and their history
     #[command(after_help = "Example: keystead endpoint hashkv --cluster --rev 1000")]
     Hashkv {
-        /// Last revision to include. 0 means the newest
-        #[arg(long, value_name = "REVISION", default_value_t = 0)]
-        rev: i64,
+        /// Last revision or time to include. 0 means the newest
+        #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+        rev: Past,
     },
 }
 
@@ -44,7 +45,10 @@ impl Endpoint {
         match self.query {
             Query::Health => health(&context, endpoints).await,
             Query::Status => status(&context, endpoints).await,
-            Query::Hashkv { rev } => hash(&context, endpoints, rev).await,
+            Query::Hashkv { rev } => {
+                let revision = rev.last(&context.client, true).await?;
+                hash(&context, endpoints, revision).await
+            }
         }
     }
 }

@@ -3,12 +3,13 @@
 use std::ffi::OsString;
 
 use clap::Args;
-use keystead_client::{KeyRange, Order, Range, Sort, SortBy};
+use keystead_client::{Client, KeyRange, Order, Range, Sort, SortBy};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes, warn_about_extra_args};
 use crate::output::Format;
 use crate::output::answer::Answer;
+use crate::past::Past;
 
 /// Reads a key or a range of keys
 #[derive(Args)]
@@ -40,9 +41,9 @@ pub struct Get {
     /// Read all keys from this one on
     #[arg(long)]
     from_key: bool,
-    /// Revision to read at. 0 means the newest
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    rev: i64,
+    /// Revision or time to read at. 0 means the newest
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    rev: Past,
     /// Print keys without values
     #[arg(long)]
     pub keys_only: bool,
@@ -52,22 +53,23 @@ pub struct Get {
     /// Print only the values. Needs --write-out=simple
     #[arg(long)]
     print_value_only: bool,
-    /// Only keys created at or after this revision
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    min_create_rev: i64,
-    /// Only keys created at or before this revision
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    max_create_rev: i64,
-    /// Only keys last modified at or after this revision
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    min_mod_rev: i64,
-    /// Only keys last modified at or before this revision
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    max_mod_rev: i64,
+    /// Only keys created at or after this revision or time
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    min_create_rev: Past,
+    /// Only keys created at or before this revision or time
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    max_create_rev: Past,
+    /// Only keys last modified at or after this revision or time
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    min_mod_rev: Past,
+    /// Only keys last modified at or before this revision or time
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    max_mod_rev: Past,
 }
 
 impl Get {
-    pub async fn run(self, mut context: Context) -> Result<()> {
+    pub async fn run(mut self, mut context: Context) -> Result<()> {
+        self.look_up_times(&context.client).await?;
         let result = context.client.range(self.range()?).await?;
         if self.count_only && context.printer.format != Format::Fields {
             return Err(CommandError::arguments(
@@ -81,6 +83,22 @@ impl Get {
         }
         context.printer.value_only = self.print_value_only;
         context.print(&Answer::Range(&result))
+    }
+
+    /// Replaces times by their revisions.
+    async fn look_up_times(&mut self, client: &Client) -> Result<()> {
+        let serializable = self.consistency == "s";
+        for past in [
+            &mut self.rev,
+            &mut self.max_create_rev,
+            &mut self.max_mod_rev,
+        ] {
+            *past = Past::Revision(past.last(client, serializable).await?);
+        }
+        for past in [&mut self.min_create_rev, &mut self.min_mod_rev] {
+            *past = Past::Revision(past.first(client, serializable).await?);
+        }
+        Ok(())
     }
 
     /// Builds the request.
@@ -100,20 +118,25 @@ impl Get {
         }
         warn_about_extra_args(&self.args, 2);
         let keys = key_range(key, self.args.get(1), self.prefix, self.from_key)?;
-        check_bounds("CreateRev", self.min_create_rev, self.max_create_rev)?;
-        check_bounds("ModRev", self.min_mod_rev, self.max_mod_rev)?;
+        let (min_create, max_create) = (
+            self.min_create_rev.revision()?,
+            self.max_create_rev.revision()?,
+        );
+        let (min_mod, max_mod) = (self.min_mod_rev.revision()?, self.max_mod_rev.revision()?);
+        check_bounds("CreateRev", min_create, max_create)?;
+        check_bounds("ModRev", min_mod, max_mod)?;
         Ok(Range {
             keys,
             limit: self.limit,
-            revision: self.rev.max(0),
+            revision: self.rev.revision()?.max(0),
             sort: self.sort()?,
             serializable: serializable(&self.consistency)?,
             keys_only: self.keys_only,
             count_only: self.count_only,
-            min_mod_revision: self.min_mod_rev.max(0),
-            max_mod_revision: self.max_mod_rev.max(0),
-            min_create_revision: self.min_create_rev.max(0),
-            max_create_revision: self.max_create_rev.max(0),
+            min_mod_revision: min_mod.max(0),
+            max_mod_revision: max_mod.max(0),
+            min_create_revision: min_create.max(0),
+            max_create_revision: max_create.max(0),
         })
     }
 

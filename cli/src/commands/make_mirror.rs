@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{self, Context, bytes};
 use crate::output::Printer;
+use crate::past::Past;
 
 /// How often to print the number of copied changes.
 const REPORT: Duration = Duration::from_secs(30);
@@ -39,9 +40,9 @@ pub struct MakeMirror {
     /// Copy only keys with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: OsString,
-    /// Copy only changes from this revision on, not the existing keys
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    rev: i64,
+    /// Copy only changes from this revision or time on, not the existing keys
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    rev: Past,
     /// Most changes in one transaction at the destination
     #[arg(long, value_name = "N", default_value_t = 128)]
     max_txn_ops: usize,
@@ -103,8 +104,8 @@ impl MakeMirror {
         let mirror = Arc::new(mirror);
         let copying = async {
             // As in etcdctl, revision 1 means the existing keys too.
-            let first = match self.rev {
-                2.. => self.rev,
+            let first = match self.rev.first(&context.client, false).await? {
+                first @ 2.. => first,
                 _ => mirror.copy_existing().await? + 1,
             };
             mirror.copy_changes(first).await

@@ -24,6 +24,7 @@ use crate::context::{Context, bytes};
 use crate::go_format::{quote, split_words, trim_line};
 use crate::output::Format;
 use crate::output::answer::{Answer, Changes};
+use crate::past::Past;
 use crate::pflag::with_pflag_rules;
 use crate::terminal::report;
 
@@ -60,9 +61,9 @@ pub struct Watch {
     /// Watch all keys with this prefix
     #[arg(long)]
     prefix: bool,
-    /// First revision to print. 0 prints only new changes
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
-    rev: i64,
+    /// First revision or time to print. 0 prints only new changes
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    rev: Past,
     /// Also print the previous value of the key
     #[arg(long)]
     prev_kv: bool,
@@ -82,7 +83,7 @@ impl Watch {
             let message = format!("{ARGUMENTS} (found separator --, but no commands)");
             return Err(CommandError::arguments(message));
         }
-        let watch = self.watch(&variables)?;
+        let watch = self.watch(&context, &variables).await?;
         let began = async {
             context.connect().await?;
             context.client.watch(watch.clone()).await
@@ -102,7 +103,7 @@ impl Watch {
     ///
     /// # Errors
     /// The arguments and the environment variables contradict each other.
-    fn watch(&self, variables: &Variables) -> Result<client::Watch> {
+    async fn watch(&self, context: &Context, variables: &Variables) -> Result<client::Watch> {
         let args: Vec<Bytes> = match &variables.key {
             Some(_) if !self.args.is_empty() => {
                 let message = format!("{ARGUMENTS} (found conflicting environment key)");
@@ -123,7 +124,7 @@ impl Watch {
             _ => return Err(CommandError::arguments(ARGUMENTS)),
         };
         Ok(client::Watch {
-            start_revision: self.rev.max(0),
+            start_revision: self.rev.first(&context.client, false).await?.max(0),
             prev_kv: self.prev_kv,
             progress: self.progress_notify,
             ..client::Watch::new(keys)
@@ -358,7 +359,8 @@ async fn begin(
     let read = read.and_then(|matches| Line::from_arg_matches(&matches));
     let Line { watch: line } = read.map_err(|error| error.kind().to_string())?;
     let watch = line
-        .watch(variables)
+        .watch(context, variables)
+        .await
         .map_err(|failure| failure.message().to_owned())?;
     let began = context.client.watch(watch.clone()).await;
     let watcher = Arc::new(began.map_err(|error| error.message)?);

@@ -124,6 +124,15 @@ pub enum Answer<'a> {
     Backup(&'a Listing),
     /// The result of `cert list`.
     Certificates(&'a [Validity]),
+    /// The result of `history`.
+    History(&'a keystead_history::Listing),
+    /// The result of `undo` and `import`.
+    Written {
+        /// What was done with each key.
+        report: &'a keystead_history::Report,
+        /// Whether it only would be done.
+        dry_run: bool,
+    },
     /// The result of `hashkv`.
     FileHash(&'a HashKv),
     /// The result of `downgrade`.

@@ -186,6 +186,8 @@ pub(super) fn write(
         | Answer::Locks(_)
         | Answer::Backup(_)
         | Answer::Certificates(_)
+        | Answer::History(_)
+        | Answer::Written { .. }
         | Answer::Jobs(_)
         | Answer::Endpoints(_)
         | Answer::Verdict(_)

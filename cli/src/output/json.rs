@@ -13,7 +13,7 @@ use keystead_client::{
 use serde::Serialize;
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, backup, coordination, registry, standby};
+use super::{Printer, Written, backup, coordination, history, registry, standby};
 use crate::go_format::duration;
 
 pub(super) fn write(
@@ -128,6 +128,8 @@ pub(super) fn write(
         Answer::Locks(locks) => coordination::locks_json(locks, printer.hex),
         Answer::Backup(listing) => backup::json(listing),
         Answer::Certificates(all) => super::certificates::json(all),
+        Answer::History(listing) => history::json(listing, printer.hex),
+        Answer::Written { report, dry_run } => history::written_json(report, *dry_run, printer.hex),
         Answer::Jobs(jobs) => coordination::jobs_json(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
         Answer::Marks(marks) => registry::marks_json(marks, printer.hex),

@@ -9,6 +9,7 @@ mod backup;
 mod certificates;
 pub mod coordination;
 mod fields;
+mod history;
 mod json;
 mod member_tables;
 mod protobuf;

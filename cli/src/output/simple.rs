@@ -11,7 +11,9 @@ use keystead_client::{
 };
 
 use super::answer::{Answer, Changes, Health};
-use super::{Printer, Written, backup, coordination, member_tables, registry, standby, table};
+use super::{
+    Printer, Written, backup, coordination, history, member_tables, registry, standby, table,
+};
 use crate::go_format::{duration, hex, quote};
 use crate::terminal::{Output, escape};
 
@@ -90,6 +92,10 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         Answer::Locks(locks) => lines(out, &coordination::lock_rows(locks, printer.hex))?,
         Answer::Backup(listing) => backup::lines(out, listing)?,
         Answer::Certificates(all) => lines(out, &super::certificates::rows(all))?,
+        Answer::History(listing) => history::lines(out, listing, printer.hex)?,
+        Answer::Written { report, dry_run } => {
+            history::written_lines(out, report, *dry_run, printer.hex)?
+        }
         Answer::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
         Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
         Answer::Service(service) => registry::lines(out, registry::entry_rows(service))?,

@@ -11,7 +11,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::answer::Answer;
 use super::member_tables::{self, Table};
-use super::{Printer, Written, backup, coordination, registry};
+use super::{Printer, Written, backup, coordination, history, registry};
 use crate::terminal::{Output, escape};
 
 /// Wider cells are wrapped at spaces.
@@ -30,6 +30,7 @@ pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io:
         }
         Answer::Backup(listing) => backup::rows(listing),
         Answer::Certificates(all) => super::certificates::rows(all),
+        Answer::History(listing) => history::rows(listing, printer.hex),
         Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),
         Answer::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
         Answer::Endpoints(endpoints) => registry::endpoint_rows(endpoints),

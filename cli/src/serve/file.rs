@@ -15,6 +15,7 @@ use crate::serve::flags::{CONFIG_FILE, TABLE, VERSION};
 use crate::serve::given::{Given, Origin, Refusal, is_secret};
 use crate::serve::value::Kind;
 use crate::serve::yaml;
+use crate::text_file::decode;
 
 /// The largest file. etcd's sample, which explains every option, has 4 KiB.
 const MAX_FILE_BYTES: usize = 256 << 10;
@@ -130,21 +131,6 @@ pub fn read(path: &str) -> Result<Given, Refusal> {
     }
     given.file = Some(path.to_owned());
     Ok(given)
-}
-
-/// Decodes a file by its byte order mark, in all encodings that YAML allows. Editors on Windows
-/// write all of them.
-pub fn decode(bytes: &[u8]) -> Option<String> {
-    let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (units, rest) = bytes.as_chunks();
-        let units: Vec<u16> = units.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
-    }
 }
 
 fn parse(text: &str) -> Result<Given, Refusal> {

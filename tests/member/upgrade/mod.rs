@@ -20,6 +20,7 @@ use tokio::net::TcpListener;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use crate::history::{fails, history, ok};
 use peer::Peer;
 
 /// The format of a release that does not exist yet.
@@ -169,6 +170,37 @@ async fn a_newer_format_is_used_only_when_all_understand_it_and_then_keeps_older
         welcome.refusal.contains(&format!("{learner} is too old")),
         "{welcome:?}"
     );
+}
+
+#[tokio::test]
+async fn a_cluster_that_has_had_an_older_member_stores_authors_only_when_told_to() {
+    let cluster = WithLearner::start().await;
+    let has_author = async || {
+        ok(&cluster.leader, "put k v").await;
+        history(&cluster.leader, "k").await[0]["time"].is_string()
+    };
+    cluster.dial_as(4).await;
+    assert!(!has_author().await);
+    fails(&cluster.leader, "history --enable", "runs an older release").await;
+    cluster.dial_as(5).await;
+    assert!(!has_author().await);
+    assert_eq!(cluster.dial_as(5).await.1.cluster_format, 1);
+    fails(&cluster.leader, "get k --rev now", "history --enable").await;
+    ok(&cluster.leader, "history --enable; history --enable").await;
+    assert!(has_author().await);
+    assert!(cluster.dial_as(4).await.1.refusal.contains("is too old"));
+}
+
+#[tokio::test]
+async fn an_upgraded_member_keeps_its_format_under_writes() {
+    let mut cluster = WithLearner::start().await;
+    // This gives the store a key and the first format, as an older release leaves it.
+    ok(&cluster.leader, "put k v").await;
+    cluster.leader.kill();
+    cluster.leader.restart().await;
+    cluster.dial_as(5).await;
+    ok(&cluster.leader, "put k v").await;
+    assert_eq!(cluster.dial_as(5).await.1.cluster_format, 1);
 }
 
 #[tokio::test]

@@ -1,7 +1,9 @@
 //! Reads a backup: `target` chooses a span, `player` replays it, and `restore` and `verify` are the two commands.
+//! `state` serves `keystead undo`.
 
 mod player;
 mod restore;
+mod state;
 mod target;
 mod verify;
 
@@ -9,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 pub use restore::{Request, Restored, restore};
+pub use state::{Archive, State};
 pub use target::Target;
 pub use verify::{Verified, verify};
 

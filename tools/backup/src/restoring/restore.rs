@@ -72,13 +72,7 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let unwritable = |error| Error::Output(path.clone(), error);
     // Fails before the long work.
     draft(path).map_err(unwritable)?;
-    let mut chains = chains(storage).await?;
-    if let Some(id) = request.chain {
-        chains.retain(|chain| chain.folder.chain == id);
-        if chains.is_empty() {
-            return Err(target.unavailable(format!("the backup has no chain {id}")));
-        }
-    }
+    let chains = chains_for(storage, target, request.chain).await?;
     let choice = target.choose(&chains)?;
     let mut reading = Reading::new(storage, &request.identities, choice.chain, &request.scratch);
     let player = play(&mut reading, &choice, target).await?;
@@ -112,7 +106,23 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     })
 }
 
-async fn play(
+/// All chains, or the only one that is wanted.
+pub(super) async fn chains_for(
+    storage: &Storage,
+    target: Target,
+    only: Option<ChainId>,
+) -> Result<Vec<Chain>, Error> {
+    let mut chains = chains(storage).await?;
+    if let Some(id) = only {
+        chains.retain(|chain| chain.folder.chain == id);
+        if chains.is_empty() {
+            return Err(target.unavailable(format!("the backup has no chain {id}")));
+        }
+    }
+    Ok(chains)
+}
+
+pub(super) async fn play(
     reading: &mut Reading<'_>,
     choice: &Choice<'_>,
     target: Target,

@@ -1,0 +1,49 @@
+//! `export`: prints the keys of a prefix as the JSON that `import` reads.
+
+use std::ffi::OsString;
+use std::io::{IsTerminal, stdout};
+
+use clap::Args;
+use keystead_client::Scan;
+use keystead_history::export;
+
+use crate::command_error::Result;
+use crate::commands::get::serializable;
+use crate::context::{Context, bytes};
+use crate::past::Past;
+use crate::terminal::{Output, report};
+
+/// Prints the keys of a prefix as JSON that can be edited and imported. Keys with leases are left out
+#[derive(Args)]
+#[command(after_help = "Example: keystead export config/ > config.json")]
+pub struct Export {
+    /// The prefix, or '' for all keys
+    prefix: OsString,
+    /// Revision or time to read at. 0 means the newest
+    #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
+    rev: Past,
+    /// Consistency: l (linearizable) or s (serializable, from the endpoint's own data)
+    #[arg(long, value_name = "l|s", default_value = "l")]
+    consistency: String,
+}
+
+impl Export {
+    pub async fn run(self, context: Context) -> Result<()> {
+        let serializable = serializable(&self.consistency)?;
+        let scan = Scan {
+            revision: self.rev.last(&context.client, serializable).await?.max(0),
+            serializable,
+            ..Scan::default()
+        };
+        let out = Output::new(stdout().is_terminal());
+        let exported = export(&context.client, bytes(&self.prefix), scan, out).await?;
+        let (keys, revision) = (exported.keys, exported.revision);
+        report(&match exported.leased {
+            0 => format!("Keys exported at revision {revision}: {keys}"),
+            leased => format!(
+                "Keys exported at revision {revision}: {keys}; left out because of their leases: {leased}"
+            ),
+        });
+        Ok(())
+    }
+}

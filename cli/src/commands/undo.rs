@@ -1,0 +1,128 @@
+//! `undo`: takes back a revision, or returns a prefix to an earlier state.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+use keystead_backup::{Archive, ChainId, Identities, Storage};
+use keystead_client::{KeyRange, Kind};
+use keystead_history::{self as history, Action, Error, When};
+
+use crate::command_error::{CommandError, Exit, Result};
+use crate::commands::backup::with_scratch;
+use crate::context::{Context, bytes};
+use crate::output::answer::Answer;
+use crate::past::Past;
+use crate::terminal::report;
+
+/// Takes back what a revision did, or returns a prefix to an earlier state
+#[derive(Args)]
+#[command(after_help = "\
+Keys that were written later stay as they are, and so do keys with leases. The command names them, and is safe to repeat.
+
+Example: keystead undo 1042
+Example: keystead undo --prefix config/ '10m ago' --dry-run")]
+pub struct Undo {
+    /// The revision to take back. With --prefix, the revision or the time to return to
+    #[arg(value_name = "REVISION|TIME")]
+    when: Past,
+    /// Return all keys with this prefix to their state then. Without --force, only deleted keys return
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Option<OsString>,
+    /// Take back only what the revision did to keys with this prefix
+    #[arg(long, value_name = "PREFIX", conflicts_with = "prefix")]
+    within: Option<OsString>,
+    /// Also overwrite and delete what was written later
+    #[arg(long)]
+    force: bool,
+    /// Only print what would be done
+    #[arg(long)]
+    dry_run: bool,
+    /// The continuous backup to read if the cluster no longer has the state: a directory or the URL of a bucket
+    #[arg(long, value_name = "URL")]
+    backup: Option<String>,
+    /// A file with a private key for an encrypted backup. May be repeated
+    #[arg(long, value_name = "FILE", requires = "backup")]
+    identity: Vec<PathBuf>,
+    /// Use only this chain of the backup
+    #[arg(long, value_name = "ID", requires = "backup")]
+    chain: Option<ChainId>,
+    /// If no variable has credentials for the bucket, ask the cloud's metadata service for those of this virtual machine
+    #[arg(long, requires = "backup")]
+    instance_credentials: bool,
+}
+
+impl Undo {
+    pub async fn run(self, context: Context) -> Result<()> {
+        let Some(url) = &self.backup else {
+            return self.undo(&context, None).await;
+        };
+        with_scratch(async |scratch| {
+            let archive = Archive {
+                storage: Storage::open(url, self.instance_credentials)?,
+                chain: self.chain,
+                identities: Identities::read(&self.identity)?,
+                scratch: scratch.to_owned(),
+            };
+            self.undo(&context, Some(&archive)).await
+        })
+        .await
+    }
+
+    async fn undo(&self, context: &Context, backup: Option<&Archive>) -> Result<()> {
+        let prefix = self.prefix.as_ref().or(self.within.as_ref());
+        let undo = history::Undo {
+            client: &context.client,
+            keys: KeyRange::prefix(prefix.map(|it| bytes(it)).unwrap_or_default()),
+            backup,
+            force: self.force,
+        };
+        let when = match self.when {
+            Past::Revision(..=0) => return Err(CommandError::arguments("revisions begin with 1")),
+            Past::Revision(revision) => When::Revision(revision),
+            Past::Time(time) => When::Time(time),
+        };
+        let planned = match when {
+            when if self.prefix.is_some() => undo.back_to(when).await,
+            When::Revision(revision) => undo.revision(revision).await.map(|it| (it, revision)),
+            When::Time(_) => {
+                let message =
+                    "a time needs --prefix; `keystead history` shows the revision of a change";
+                return Err(CommandError::arguments(message));
+            }
+        };
+        let (plan, revision) = planned.map_err(|error| explained(error, prefix.is_some()))?;
+        let done = match self.dry_run {
+            true => plan.preview(),
+            false => plan.apply(&context.client).await?,
+        };
+        context.print(&Answer::Written {
+            report: &done,
+            dry_run: self.dry_run,
+        })?;
+        match (done.items.is_empty(), done.unchanged, &self.prefix) {
+            (true, _, Some(_)) => report(&format!(
+                "The prefix is as it was after revision {revision}. `keystead undo {revision}` takes that revision back"
+            )),
+            (true, 0, None) => report(&format!("Revision {revision} changed no such key")),
+            _ => {}
+        }
+        let mut actions = done.items.iter().map(|item| item.action);
+        if actions.any(|action| matches!(action, Action::KeepLater(_))) {
+            let message = "keys that were changed later stay as they are; --force overwrites them";
+            return Err(CommandError::new(Exit::Error, message));
+        }
+        Ok(())
+    }
+}
+
+fn explained(error: Error, has_prefix: bool) -> CommandError {
+    let advice = match &error {
+        error if error.needs_backup() => "; --backup reads the state from a continuous backup",
+        Error::Cluster(error) if error.kind == Kind::PermissionDenied && !has_prefix => {
+            "; a user who may not read all keys needs --within PREFIX"
+        }
+        _ => "",
+    };
+    CommandError::from(error).map_message(|cause| format!("{cause}{advice}"))
+}

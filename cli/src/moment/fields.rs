@@ -1,0 +1,223 @@
+//! Reads a date, a time of day and a zone from words in any order. Each word must be understood, and each field may be
+//! given once, so nothing is guessed.
+
+use chrono::{
+    DateTime, Datelike, FixedOffset, Month, NaiveDate, NaiveTime, Offset, TimeZone, Timelike, Utc,
+    Weekday,
+};
+
+use super::FORMS;
+use super::zones::{self, Abbreviation};
+
+/// What a text has said.
+#[derive(Default)]
+pub(super) struct Fields {
+    year: Option<u32>,
+    month: Option<u32>,
+    day: Option<u32>,
+    weekday: Option<Weekday>,
+    /// For `today` and `yesterday`.
+    days_ago: Option<u64>,
+    clock: Option<NaiveTime>,
+    is_afternoon: Option<bool>,
+    offset: Option<FixedOffset>,
+    zone: Option<Abbreviation>,
+    /// Set by a date such as 01/02/2026.
+    may_be_swapped: bool,
+}
+
+impl Fields {
+    /// Reads a text in lower case.
+    pub(super) fn read(text: &str) -> Result<Self, String> {
+        // JavaScript appends the zone's name, and Go its monotonic clock.
+        let end = [" (", " m="].iter().filter_map(|it| text.find(it)).min();
+        let mut fields = Self::default();
+        for word in separated(&text[..end.unwrap_or(text.len())]).split_whitespace() {
+            fields.word(word).ok_or(FORMS)?;
+        }
+        if fields.may_be_swapped {
+            return Err(
+                "either the day or the month may come first: write the date as 2026-01-02"
+                    .to_owned(),
+            );
+        }
+        Ok(fields)
+    }
+
+    fn word(&mut self, word: &str) -> Option<()> {
+        if let Some(offset) = zones::offset(word) {
+            return set(&mut self.offset, offset);
+        }
+        if word.starts_with(|it: char| it.is_ascii_digit()) {
+            return self.numeric(word);
+        }
+        if let Some(zone) = Abbreviation::find(word) {
+            return set(&mut self.zone, zone);
+        }
+        let word = word.trim_end_matches('.');
+        if let Some(month) = month_name(word) {
+            return set(&mut self.month, month);
+        }
+        match word {
+            "at" | "on" => Some(()),
+            "am" | "pm" => set(&mut self.is_afternoon, word == "pm"),
+            "today" | "yesterday" => set(&mut self.days_ago, u64::from(word == "yesterday")),
+            _ => match word.parse::<Weekday>() {
+                Ok(weekday) => set(&mut self.weekday, weekday),
+                Err(_) => self.kubernetes_date(word),
+            },
+        }
+    }
+
+    /// Kubernetes begins a line with its level, the month and the day: `I0102`.
+    fn kubernetes_date(&mut self, word: &str) -> Option<()> {
+        let digits = word.strip_prefix(['i', 'w', 'e', 'f']);
+        let (month, day) = digits.filter(|it| it.len() == 4)?.split_at_checked(2)?;
+        set(&mut self.month, number(month)?)?;
+        set(&mut self.day, number(day)?)
+    }
+
+    fn numeric(&mut self, word: &str) -> Option<()> {
+        let digits = word.bytes().take_while(u8::is_ascii_digit).count();
+        let (first, rest) = word.split_at(digits);
+        match (digits, rest) {
+            (6, _) => self.clock(word),
+            (1 | 2, "am" | "pm") => self.clock(&format!("{first}:00{rest}")),
+            (1 | 2, _) if rest.starts_with(':') => self.clock(word),
+            (1 | 2, "" | "." | "st" | "nd" | "rd" | "th") => set(&mut self.day, number(first)?),
+            (4, "") => set(&mut self.year, number(first)?),
+            (8, "") => self.date([&word[..4], &word[4..6], &word[6..]], false),
+            _ => {
+                let parts = Vec::from_iter(word.split(['-', '/', '.']));
+                self.date(parts.try_into().ok()?, rest.starts_with('.'))
+            }
+        }
+    }
+
+    /// Dates with dots begin with the day wherever they are used.
+    fn date(&mut self, [first, second, third]: [&str; 3], has_dots: bool) -> Option<()> {
+        let named = month_name(second);
+        let (a, b, c) = (number(first)?, named.or(number(second))?, number(third)?);
+        let (year, month, day) = match (first.len(), third.len()) {
+            (4, _) => (a, b, c),
+            (_, 4) if has_dots || named.is_some() || a > 12 || a == b => (c, b, a),
+            (_, 4) => {
+                self.may_be_swapped = b <= 12;
+                (c, a, b)
+            }
+            _ => return None,
+        };
+        set(&mut self.year, year)?;
+        set(&mut self.month, month)?;
+        set(&mut self.day, day)
+    }
+
+    /// Reads `15:04`, `15:04:05.678` or `150405`, and a zone or `pm` that follows without a space.
+    fn clock(&mut self, word: &str) -> Option<()> {
+        let end = word.find(|it: char| !it.is_ascii_digit() && !":.".contains(it));
+        let (clock, suffix) = word.split_at(end.unwrap_or(word.len()));
+        let (whole, fraction) = clock.split_once('.').unwrap_or((clock, ""));
+        let [hour, minute, second] = match Vec::from_iter(whole.split(':'))[..] {
+            [all] if all.len() == 6 => [&all[..2], &all[2..4], &all[4..]],
+            [hour, minute] if fraction.is_empty() => [hour, minute, "0"],
+            [hour, minute, second] => [hour, minute, second],
+            _ => return None,
+        };
+        let (hour, minute, second) = (number(hour)?, number(minute)?, number(second)?);
+        let time = NaiveTime::from_hms_nano_opt(hour, minute, second, nanos(fraction)?)?;
+        set(&mut self.clock, time)?;
+        match suffix {
+            "" => Some(()),
+            suffix => self.word(suffix),
+        }
+    }
+
+    /// The point in time. The defaults are today, midnight and the zone of `now`.
+    pub(super) fn time<Zone: TimeZone>(
+        &self,
+        now: &DateTime<Zone>,
+    ) -> Result<DateTime<Utc>, String> {
+        let date = self.whole_date(now.date_naive()).ok_or(FORMS)?;
+        if self.weekday.is_some_and(|it| it != date.weekday()) {
+            return Err(format!("{date} is a {}", date.weekday()));
+        }
+        let time = date.and_time(self.time_of_day().ok_or(FORMS)?);
+        let local = now.timezone().offset_from_local_datetime(&time);
+        let local = local.map(|offset| offset.fix());
+        let unclear = "the local clock skips or repeats this time: add the offset, such as +01:00";
+        let offset = match (self.offset, self.zone) {
+            (Some(offset), _) => offset,
+            (None, Some(zone)) => zone.offset(local.earliest())?,
+            (None, None) => local.single().ok_or(unclear)?,
+        };
+        let time = offset.from_local_datetime(&time).single().ok_or(FORMS)?;
+        Ok(time.to_utc())
+    }
+
+    /// A date without a year, as in the system's log, is the last one of that name.
+    fn whole_date(&self, today: NaiveDate) -> Option<NaiveDate> {
+        let on = |year| NaiveDate::from_ymd_opt(year, self.month?, self.day?);
+        match (self.year, self.month.or(self.day), self.days_ago) {
+            (None, None, days_ago) => {
+                let days = chrono::Days::new(days_ago.unwrap_or(0));
+                self.clock.and(today.checked_sub_days(days))
+            }
+            (_, _, Some(_)) => None,
+            (Some(year), _, None) => on(year.try_into().ok()?),
+            (None, Some(_), None) => {
+                // The text's zone may be a day ahead.
+                let tomorrow = today.succ_opt()?;
+                let this_year = on(tomorrow.year()).filter(|date| *date <= tomorrow);
+                this_year.or_else(|| on(tomorrow.year() - 1))
+            }
+        }
+    }
+
+    fn time_of_day(&self) -> Option<NaiveTime> {
+        let Some(is_afternoon) = self.is_afternoon else {
+            return Some(self.clock.unwrap_or_default());
+        };
+        let clock = self.clock.filter(|it| (1..=12).contains(&it.hour()))?;
+        clock.with_hour(clock.hour() % 12 + 12 * u32::from(is_afternoon))
+    }
+}
+
+/// Puts spaces between the parts that ISO 8601 and web servers join, and a dot before a fraction.
+fn separated(text: &str) -> String {
+    let letters = Vec::from_iter(text.chars());
+    let separate = |(at, letter): (usize, &char)| {
+        let (before, after) = (&letters[..at], letters.get(at + 1));
+        let is_between_digits = before.last().is_some_and(char::is_ascii_digit)
+            && after.is_some_and(char::is_ascii_digit);
+        match (*letter, before) {
+            ('t' | '_', _) if is_between_digits => ' ',
+            (',', [.., ':', _, _]) if is_between_digits => '.',
+            (':', [.., '/', _, _, _, '0'..='9'])
+                if before[at - 4..].iter().all(char::is_ascii_digit) =>
+            {
+                ' '
+            }
+            (',', _) => ' ',
+            (letter, _) => letter,
+        }
+    };
+    letters.iter().enumerate().map(separate).collect()
+}
+
+fn set<T>(field: &mut Option<T>, value: T) -> Option<()> {
+    field.replace(value).is_none().then_some(())
+}
+
+fn month_name(word: &str) -> Option<u32> {
+    Some(word.parse::<Month>().ok()?.number_from_month())
+}
+
+/// Parses digits, without a sign.
+pub(super) fn number(digits: &str) -> Option<u32> {
+    digits.parse().ok().filter(|_| !digits.starts_with('+'))
+}
+
+/// Parses the digits after a decimal point, which may be none.
+pub(super) fn nanos(fraction: &str) -> Option<u32> {
+    number(format!("{fraction:0<9}").get(..9)?)
+}

@@ -1,0 +1,146 @@
+//! Parses a point in time as people type it, or paste it from `date`, a log or an alert. A text with two meanings is refused.
+
+mod fields;
+mod zones;
+
+use chrono::{DateTime, Local, TimeDelta, TimeZone, Utc};
+
+use crate::duration;
+use fields::Fields;
+
+const FORMS: &str =
+    "give a time such as 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, or '10m ago'";
+
+/// A point in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Moment {
+    /// The time.
+    pub time: DateTime<Utc>,
+    /// Whether the same text means another time when it is parsed again.
+    pub is_relative: bool,
+}
+
+/// Parses a time with or without a date and a zone, a Unix time, or a duration before now. The defaults are today and the local zone.
+///
+/// # Errors
+/// The text has none of these forms, or its date, its zone or daylight saving time makes it ambiguous.
+pub fn parse(text: &str) -> Result<Moment, String> {
+    parse_at(text, &Local::now())
+}
+
+fn parse_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Moment, String> {
+    let is_wrapping = |letter: char| letter.is_whitespace() || "\"'[]".contains(letter);
+    let text = text.trim_matches(is_wrapping).to_lowercase();
+    let (time, is_relative) = match (text.strip_suffix("ago"), unix_time(&text)) {
+        _ if text == "now" => (now.to_utc(), true),
+        (Some(age), _) => (before(now, age).ok_or(FORMS)?, true),
+        (None, Some(time)) => (time, false),
+        (None, None) => (Fields::read(&text)?.time(now)?, false),
+    };
+    Ok(Moment { time, is_relative })
+}
+
+fn before<Zone: TimeZone>(now: &DateTime<Zone>, age: &str) -> Option<DateTime<Utc>> {
+    let mut age = age.replace(' ', "");
+    for unit in ["second", "sec", "minute", "min", "hour", "day"] {
+        age = age
+            .replace(&format!("{unit}s"), unit)
+            .replace(unit, &unit[..1]);
+    }
+    let age = TimeDelta::from_std(duration::parse_with_days(&age).ok()?).ok()?;
+    now.to_utc().checked_sub_signed(age)
+}
+
+/// Seconds since 1970 after `@`. Without it, ten digits are seconds, and 13, 16 or 19 have their fraction too.
+fn unix_time(text: &str) -> Option<DateTime<Utc>> {
+    let number = text.strip_prefix('@').unwrap_or(text);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let (secs, fraction) = match whole.len() {
+        13 | 16 | 19 if fraction.is_empty() => whole.split_at_checked(10)?,
+        10 => (whole, fraction),
+        _ => text.starts_with('@').then_some((whole, fraction))?,
+    };
+    DateTime::from_timestamp(fields::number(secs)?.into(), fields::nanos(fraction)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_read_as_people_type_them() {
+        let now = DateTime::parse_from_rfc3339("2026-01-02T15:04:05+02:00").expect("a time");
+        for (text, meant) in [
+            ("2026-01-01T10:00:00.25Z", "2026-01-01 10:00:00.250 UTC"),
+            ("2026-01-01T10:00:00-05:00", "2026-01-01 15:00:00 UTC"),
+            ("2026-01-01 10:00:00 +0100", "2026-01-01 09:00:00 UTC"),
+            ("2026-01-01 10:00 UTC", "2026-01-01 10:00:00 UTC"),
+            ("2026-01-01 10:00:30", "2026-01-01 08:00:30 UTC"),
+            ("2026-01-01T10:00", "2026-01-01 08:00:00 UTC"),
+            ("2026-01-01", "2025-12-31 22:00:00 UTC"),
+            ("14:30", "2026-01-02 12:30:00 UTC"),
+            ("10m ago", "2026-01-02 12:54:05 UTC"),
+            ("1 day 2 hours ago", "2026-01-01 11:04:05 UTC"),
+            ("5 seconds ago", "2026-01-02 13:04:00 UTC"),
+        ] {
+            let moment = parse_at(text, &now).expect(text);
+            assert_eq!(moment.time.to_string(), meant, "{text}");
+            assert_eq!(moment.is_relative, text.ends_with("ago"));
+        }
+    }
+
+    #[test]
+    fn times_are_read_as_programs_print_them() {
+        let now = DateTime::parse_from_rfc3339("2027-01-02T15:04:05+05:30").expect("a time");
+        for text in [
+            "Sat Dec 26 19:33:05 UTC 2026",
+            "Sat Dec 26 08:33:05 PM CET 2026",
+            "Sat 26 Dec 2026 11:33:05 AM PST",
+            "Sun Dec 27 01:03:05 IST 2026",
+            "Sat Dec 26 16:33:05 -03 2026",
+            "Sat, 26 Dec 2026 19:33:05 GMT",
+            "Sat Dec 26 2026 20:33:05 GMT+0100 (Central European Standard Time)",
+            "Saturday, December 26th, 2026 at 7:33:05\u{202f}PM UTC",
+            "2026-12-26 20:33:05 +0100 CET m=+0.000123",
+            "2026-12-26t19:33:05z",
+            "2026-12-26 19:33:05,000 UTC",
+            "\"2026-12-26T21:33:05.000000000+02\"",
+            "20261226T193305Z",
+            "20261226T203305.000+0100",
+            "[26/Dec/2026:19:33:05 +0000]",
+            "2026/12/27 01:03:05",
+            "27.12.2026 01:03:05",
+            "12/27/2026, 1:03:05 AM",
+            "27/12/2026 01:03:05",
+            "Dec 27 01:03:05",
+            "I1227 01:03:05.000000",
+            "@1798313585",
+            "1798313585.0",
+            "1798313585000",
+        ] {
+            let moment = parse_at(text, &now).expect(text);
+            assert_eq!(moment.time.to_string(), "2026-12-26 19:33:05 UTC", "{text}");
+        }
+        let yesterday = parse_at("yesterday 12am", &now).expect("a time");
+        assert_eq!(yesterday.time.to_string(), "2026-12-31 18:30:00 UTC");
+    }
+
+    #[test]
+    fn a_text_without_exactly_one_meaning_is_refused() {
+        let now = DateTime::parse_from_rfc3339("2026-01-02T15:04:05+02:00").expect("a time");
+        for (text, expected) in [
+            ("01/02/2026 10:00", "day or the month"),
+            ("2026-01-01 10:00 CST", "offset"),
+            ("Mon Dec 26 19:33:05 UTC 2026", "is a Sat"),
+            ("10:00 11:00", FORMS),
+            ("13:00 pm", FORMS),
+            ("10:00 +ü1", FORMS),
+        ] {
+            let error = parse_at(text, &now).expect_err(text);
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+        for text in ["", "10m", "ago", "yesterday", "2026-13-01", "25:00", "17"] {
+            assert_eq!(parse_at(text, &now), Err(FORMS.to_owned()), "{text}");
+        }
+    }
+}

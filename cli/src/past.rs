@@ -1,0 +1,94 @@
+//! An argument that names a point in the history: a revision, or a time that the cluster turns into one.
+
+use std::str::FromStr;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use keystead_client::Client;
+use keystead_history::{Error, revision_at};
+
+use crate::command_error::{CommandError, Exit, Result};
+use crate::moment;
+
+/// A time may be this far ahead, because clocks differ. A later one is a mistake, such as yesterday's 23:50 without its date.
+const CLOCK_TOLERANCE: TimeDelta = TimeDelta::minutes(1);
+
+/// A revision or a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Past {
+    /// A plain number.
+    Revision(i64),
+    /// Anything that [`moment::parse`] takes.
+    Time(DateTime<Utc>),
+}
+
+impl FromStr for Past {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Ok(revision) = text.trim().parse() {
+            return Ok(Self::Revision(revision));
+        }
+        let time = moment::parse(text)?.time;
+        if time > Utc::now() + CLOCK_TOLERANCE {
+            return Err(format!("{time} is in the future"));
+        }
+        Ok(Self::Time(time))
+    }
+}
+
+impl Past {
+    /// The revision, or the last one that was made up to the time.
+    ///
+    /// # Errors
+    /// The cluster cannot be reached, or does not know the time.
+    pub async fn last(self, client: &Client, serializable: bool) -> Result<i64> {
+        match self {
+            Self::Revision(revision) => Ok(revision),
+            Self::Time(time) => Ok(revision_at(client, time, serializable).await?),
+        }
+    }
+
+    /// The revision, or the first one from the time on.
+    ///
+    /// # Errors
+    /// As [`last`](Self::last).
+    pub async fn first(self, client: &Client, serializable: bool) -> Result<i64> {
+        match self {
+            Self::Revision(revision) => Ok(revision),
+            Self::Time(time) => {
+                let before = Self::Time(time - TimeDelta::milliseconds(1));
+                Ok(before.last(client, serializable).await? + 1)
+            }
+        }
+    }
+
+    /// The revision, where no cluster was asked for that of a time.
+    ///
+    /// # Errors
+    /// It is a time.
+    pub fn revision(self) -> Result<i64> {
+        match self {
+            Self::Revision(revision) => Ok(revision),
+            Self::Time(_) => Err(CommandError::arguments(
+                "a time is not allowed here: give a revision",
+            )),
+        }
+    }
+}
+
+impl From<Error> for CommandError {
+    fn from(error: Error) -> CommandError {
+        match error {
+            Error::Cluster(error) => error.into(),
+            Error::Backup(error) => error.into(),
+            Error::Output(error) => error.into(),
+            Error::Interrupted { written, cause } => {
+                CommandError::from(cause).map_message(|cause| match written {
+                    0 => format!("{cause}; the command is safe to repeat"),
+                    _ => format!("{cause}; {written} keys were changed before, and the command is safe to repeat"),
+                })
+            }
+            _ => CommandError::new(Exit::Error, error.to_string()),
+        }
+    }
+}

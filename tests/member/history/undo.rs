@@ -1,0 +1,140 @@
+//! `undo`, on Keystead and on etcd.
+
+use keystead_client::{Client, ConnectOptions, KeyRange, Op, Put, Txn};
+use keystead_history::{Action, Undo};
+use keystead_tests::Server;
+
+use super::{backed_up, columns, contents, fails, history, ok, on_each, start_backup};
+
+const FORCE: &str = "--force overwrites";
+
+fn connect(server: &Server) -> Client {
+    let client = Client::lazy(ConnectOptions::new([server.address().to_string()]));
+    let client = client.expect("an address is an endpoint");
+    client.with_deadline(std::time::Duration::from_secs(60))
+}
+
+#[tokio::test]
+async fn a_deletion_is_taken_back_except_for_later_writes_and_leases() {
+    on_each(&[], async |server| {
+        let granted = ok(server, "lease grant 600").await;
+        let lease = granted.split(' ').nth(1).expect("an id");
+        ok(server, &format!("put a/leased v --lease {lease}")).await;
+        ok(
+            server,
+            "put a/gone old; put a/lost old; put a/newer old; del a/ --prefix",
+        )
+        .await;
+        ok(server, "put a/newer new; put a/gone new; del a/gone").await;
+        let items = "keep    a/gone (changed later, at revision 9)\n\
+                     keep    a/leased (belongs to a lease)\n\
+                     create  a/lost\n\
+                     keep    a/newer (changed later, at revision 7)\n";
+        let preview = fails(server, "undo 6 --dry-run", FORCE).await;
+        assert_eq!(preview, format!("{items}Would change 1 key, 3 kept\n"));
+        assert_eq!(contents(server, "a/").await, "a/newer new");
+        let done = fails(server, "undo 6", FORCE).await;
+        assert_eq!(
+            done,
+            format!("{items}Changed 1 key at revision 10, 3 kept\n")
+        );
+        let repeated = fails(server, "undo 6", FORCE).await;
+        assert!(repeated.ends_with("Changed no key, 3 kept, 1 already as wanted\n"));
+        ok(server, "undo 6 --force").await;
+        assert_eq!(
+            contents(server, "a/").await,
+            "a/gone old a/lost old a/newer old"
+        );
+        fails(server, "undo 99", "future revision").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn puts_are_taken_back_and_a_prefix_returns_to_its_state() {
+    on_each(&[], async |server| {
+        ok(
+            server,
+            "put a/1 old; put a/2 old; put a/1 new; undo 4; put a/3 new; undo 6",
+        )
+        .await;
+        assert_eq!(contents(server, "a/").await, "a/1 old a/2 old");
+        ok(server, "put a/1 new; del a/2; put a/3 new; put b new").await;
+        fails(server, "undo --prefix a/ 3", FORCE).await;
+        assert_eq!(contents(server, "a/").await, "a/1 new a/2 old a/3 new");
+        ok(server, "undo --prefix a/ 3 --force").await;
+        assert_eq!(contents(server, "").await, "a/1 old a/2 old b new");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_undo_fits_the_servers_limit_and_spares_a_key_that_changes_meanwhile() {
+    on_each(&["--max-txn-ops=10"], async |server| {
+        let client = connect(server);
+        for tens in 0..5 {
+            let puts = (0..10).map(|ones| Op::Put(Put::new(format!("k{tens}{ones}"), "old")));
+            client.txn(Txn::default().then(puts)).await.expect("puts");
+        }
+        ok(server, "del k --prefix").await;
+        let undo = Undo {
+            client: &client,
+            keys: KeyRange::all(),
+            backup: None,
+            force: true,
+        };
+        let plan = undo.revision(7).await.expect("a plan");
+        client.put("k23", "new").await.expect("a put");
+        let mut report = plan.apply(&client).await.expect("a report");
+        report.items.retain(|item| item.action != Action::Create);
+        assert_eq!(
+            Vec::from_iter(report.items.iter().map(|it| &it.key)),
+            ["k23"]
+        );
+        let keys = contents(server, "k").await;
+        assert!(
+            keys.matches("old").count() == 49 && keys.contains("k23 new"),
+            "{keys}"
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn what_is_compacted_is_read_from_the_clusters_own_backup() {
+    let server = Server::keystead().await;
+    ok(&server, "put a/1 old; put a/2 old").await;
+    let _recorder = start_backup(&server, 3).await;
+    ok(
+        &server,
+        "put b old; put b new; del a/ --prefix; compaction 6; put a/2 new; compaction 7",
+    )
+    .await;
+    backed_up(&server, 7).await;
+    fails(&server, "undo 6", "--backup").await;
+    fails(&server, "undo 6 --backup backup", FORCE).await;
+    ok(&server, "undo 5 --backup backup").await;
+    assert_eq!(contents(&server, "").await, "a/1 old a/2 new b old");
+    ok(&server, "undo --prefix a/ 3 --backup backup --force").await;
+    assert_eq!(contents(&server, "a/").await, "a/1 old a/2 old");
+
+    let time = &columns(&history(&server, "a/1").await, &["time"])[0];
+    ok(
+        &server,
+        &format!("del a/1; undo --prefix a/ {time} --force"),
+    )
+    .await;
+    assert_eq!(contents(&server, "a/").await, "a/1 old a/2 new");
+
+    let other = Server::keystead().await;
+    ok(
+        &other,
+        "put k v; put k v; put k v; put k v; put k v; compaction 6",
+    )
+    .await;
+    let foreign = format!(
+        "undo 6 --backup {}",
+        server.directory().join("backup").display()
+    );
+    fails(&other, &foreign, "another cluster").await;
+}

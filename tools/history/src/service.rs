@@ -1,0 +1,71 @@
+//! The calls of Keystead's History service.
+
+use bytes::Bytes;
+use chrono::{DateTime, Utc};
+use keystead_client::relay::Relay;
+use keystead_client::{Client, Kind};
+use keystead_proto::history::{
+    ChangesRequest, ChangesResponse, EnableRequest, EnableResponse, RevisionAtRequest,
+    RevisionAtResponse,
+};
+use prost::Message;
+
+use crate::error::Error;
+
+const CHANGES: &str = "/keystead.history.History/Changes";
+const REVISION_AT: &str = "/keystead.history.History/RevisionAt";
+const ENABLE: &str = "/keystead.history.History/Enable";
+
+/// The last revision that was made at `time` or before. With `serializable`, a member without a quorum answers too.
+///
+/// # Errors
+/// [`Error::Unsupported`], [`Error::Disabled`], [`Error::TooEarly`] and [`Error::Cluster`].
+pub async fn revision_at(
+    client: &Client,
+    time: DateTime<Utc>,
+    serializable: bool,
+) -> Result<i64, Error> {
+    let request = RevisionAtRequest {
+        time_ms: time.timestamp_millis(),
+        serializable,
+    };
+    let answer: RevisionAtResponse = read(client, REVISION_AT, &request).await?;
+    match (answer.revision, answer.known_from_ms) {
+        (1.., _) => Ok(answer.revision),
+        _ if !answer.enabled => Err(Error::Disabled),
+        (_, 0) => Err(Error::TooEarly(None)),
+        (_, known) => Err(Error::TooEarly(DateTime::from_timestamp_millis(known))),
+    }
+}
+
+/// Makes an upgraded cluster store times and authors. Older releases cannot run it afterwards.
+///
+/// # Errors
+/// [`Error::Unsupported`], and [`Error::Cluster`], which names a member that is too old.
+pub async fn enable(client: &Client) -> Result<(), Error> {
+    let (relay, request) = (Relay::new(client, None), EnableRequest {}.encode_to_vec());
+    decode::<EnableResponse>(relay.write(ENABLE, &request).await).map(drop)
+}
+
+pub(crate) async fn changes(
+    client: &Client,
+    request: &ChangesRequest,
+) -> Result<ChangesResponse, Error> {
+    read(client, CHANGES, request).await
+}
+
+async fn read<A: Message + Default>(
+    client: &Client,
+    method: &'static str,
+    request: &impl Message,
+) -> Result<A, Error> {
+    let (relay, request) = (Relay::new(client, None), request.encode_to_vec());
+    decode(relay.read(method, &request).await)
+}
+
+fn decode<A: Message + Default>(answer: keystead_client::Result<Bytes>) -> Result<A, Error> {
+    match answer {
+        Err(error) if error.kind == Kind::Unimplemented => Err(Error::Unsupported),
+        answer => Ok(A::decode(answer?)?),
+    }
+}
