@@ -87,6 +87,10 @@ scenario("a lock changes hands", {}, async (visit) => {
   await shows(row(second), "Holder");
   await row(second).getByText(`${key.create_revision}`, { exact: true }).waitFor();
   assert.equal(await row(first).count(), 0);
+  if (cluster.kind === "Keystead")
+    await row(second)
+      .getByTitle(/^Since /)
+      .waitFor();
 });
 
 scenario("Release tells a holder, and one that does not listen keeps the lock for its time", {}, async (visit) => {
@@ -300,6 +304,30 @@ scenario("a deletion says how many keys it takes, and takes no more", { inShortR
   await confirm(page, "Delete 3 keys");
   await page.getByRole("dialog").waitFor({ state: "hidden" });
   assert.deepEqual(await keys(), ["older"]);
+});
+
+scenario("the history names authors, and a deletion is undone", { inShortRun: 1 }, async (visit) => {
+  const { cluster } = visit;
+  for (const key of ["app/a", "app/b"]) await cluster.put(key, "first");
+  const page = await visit.open("keys?prefix=app/");
+  await allowChanges(page);
+  await press(page, "Delete prefix");
+  await settle(page);
+  await confirm(page, "Delete 2 keys");
+  await cluster.put("app/b", "newer");
+  await confirm(page, "Undo");
+  await shows(page.getByRole("row", { name: /app\/b/ }), "changed later");
+  await confirm(page, "Undo for 1 key");
+  assert.deepEqual([await cluster.value("app/a"), await cluster.value("app/b")], ["first", "newer"]);
+
+  await page.getByRole("link", { name: "History" }).click();
+  if (cluster.kind === "etcd") return shows(region(page, "Prefix"), "cannot list changes");
+  await shows(page.getByRole("table", { name: "Changes" }).getByRole("row"), /Deleted.* ago.*127\.0\.0\.1:/);
+  await page.getByRole("table", { name: "Changes" }).getByRole("link", { name: "b", exact: true }).first().click();
+  await shows(page.getByRole("list", { name: "History" }).getByRole("listitem"), /Deleted.* ago by 127\.0\.0\.1:/);
+  await page.getByRole("button", { name: /^Undo revision/ }).click();
+  await confirm(page, "Undo for 1 key");
+  await eventually(async () => assert.equal(await cluster.value("app/b"), ""));
 });
 
 scenario("a restricted user logs in, and the login expires", { tls: "server", failsRequests: true }, async (visit) => {

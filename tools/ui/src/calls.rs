@@ -30,11 +30,15 @@ pub(crate) const OF_ONE_MEMBER: [&str; 3] = [
 
 const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
 
+/// etcd does not have this method. The page then gets an empty answer, and shows no authors.
+const CHANGES: &str = "/keystead.history.History/Changes";
+
 /// The path in the gateway, and the gRPC method. Nothing else is passed on.
 #[rustfmt::skip]
 const CALLS: &[(&str, &str)] = &[
     ("/v3/kv/range",            "/etcdserverpb.KV/Range"),
     ("/v3/kv/txn",              TXN),
+    ("/v3/keystead/history/changes", CHANGES),
     ("/v3/lease/grant",         GRANT),
     ("/v3/lease/leases",        "/etcdserverpb.Lease/LeaseLeases"),
     ("/v3/lease/timetolive",    "/etcdserverpb.Lease/LeaseTimeToLive"),
@@ -91,7 +95,12 @@ impl Call {
         let relay = Relay::new(client, token);
         let answer = match self.changes {
             true => relay.write(self.method, &self.request).await?,
-            false => relay.read(self.method, &self.request).await?,
+            false => match relay.read(self.method, &self.request).await {
+                Err(error) if self.method == CHANGES && error.code == Code::Unimplemented => {
+                    Bytes::new()
+                }
+                answer => answer?,
+            },
         };
         let mut json = Vec::new();
         write::message(descriptor(self.method).output(), answer, &mut json)

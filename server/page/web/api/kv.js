@@ -16,7 +16,7 @@ import { encodeRange, keyRange } from "./ranges.js";
  * @property {bigint} version 0 in the event of a deletion.
  * @property {bigint} lease 0 for none.
  */
-/** @typedef {{ applied: boolean, current: KeyValue | undefined }} Outcome `current` is the key that was in the way. */
+/** @typedef {{ applied: boolean, current: KeyValue | undefined, revision: bigint }} Outcome `current` was in the way. */
 
 /** The reads in one transaction. Servers allow 128 by default. */
 const READS_PER_TXN = 32;
@@ -62,12 +62,12 @@ export async function readKey(key, signal, revision = 0n) {
 }
 
 /**
- * Reads those of the keys that exist.
+ * Reads those of the keys that exist, or that existed at `revision`.
  * @param {Bytes[]} keys
  * @param {AbortSignal} signal
  */
-export async function readKeys(keys, signal) {
-  const { answers } = await readMany(keys.map(keyRange), {}, signal);
+export async function readKeys(keys, signal, revision = 0n) {
+  const { answers } = await readMany(keys.map(keyRange), { revision }, signal);
   return answers.flatMap((answer) => (answer.kvs ?? []).map(decodeKeyValue));
 }
 
@@ -146,7 +146,7 @@ export function deleteIfUnchanged({ key, modRevision }, required) {
 }
 
 /**
- * Deletes a range unless one of its keys was created or changed after `revision`. Returns whether it did.
+ * Deletes a range unless one of its keys was created or changed after `revision`. If it did, returns the revision of the deletion.
  * @param {Range} range
  * @param {bigint} revision
  */
@@ -154,6 +154,22 @@ export async function deleteRangeIfUnchanged(range, revision) {
   const answer = await call("kv/txn", {
     compare: [{ ...encodeRange(range), target: "MOD", result: "LESS", mod_revision: revision + 1n }],
     success: [{ request_delete_range: encodeRange(range) }],
+  });
+  return answer.succeeded ? BigInt(answer.header?.revision ?? 0) : undefined;
+}
+
+/**
+ * Puts and deletes keys in one transaction, if each still has its revision. Returns whether it did.
+ * @param {{ key: Bytes, value: Bytes | undefined, modRevision: bigint }[]} writes No value deletes the key.
+ */
+export async function writeAllIfUnchanged(writes) {
+  const answer = await call("kv/txn", {
+    compare: writes.map((it) => ({ key: btoa(it.key), target: "MOD", result: "EQUAL", mod_revision: it.modRevision })),
+    success: writes.map(({ key, value }) =>
+      value === undefined
+        ? { request_delete_range: { key: btoa(key) } }
+        : { request_put: { key: btoa(key), value: btoa(value) } },
+    ),
   });
   return answer.succeeded ?? false;
 }
@@ -172,5 +188,6 @@ async function changeKey(key, modRevision, change, conditions = []) {
     failure: [{ request_range: { key: btoa(key) } }],
   });
   const current = answer.responses?.[0]?.response_range?.kvs?.[0];
-  return { applied: answer.succeeded ?? false, current: current && decodeKeyValue(current) };
+  const revision = BigInt(answer.header?.revision ?? 0);
+  return { applied: answer.succeeded ?? false, current: current && decodeKeyValue(current), revision };
 }

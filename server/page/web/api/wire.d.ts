@@ -78,6 +78,20 @@ export interface Usage {
   mostly_bytes?: string;
 }
 
+export interface Change {
+  revision: string;
+  key: string;
+  deleted?: boolean;
+  create_revision?: string;
+  lease?: string;
+  author?: {
+    time_ms?: string;
+    cause?: "REQUEST" | "LEASE_REVOKED" | "LEASE_EXPIRED" | "LOAD";
+    user?: string;
+    address?: string;
+  };
+}
+
 /** The answer for each path below `/v3/`. */
 export interface Answers {
   "kv/range": RangeResponse;
@@ -85,6 +99,13 @@ export interface Answers {
     header?: Header;
     succeeded?: boolean;
     responses?: { response_range?: RangeResponse }[];
+  };
+  "keystead/history/changes": {
+    changes?: Change[];
+    more?: boolean;
+    revision?: string;
+    compacted?: string;
+    enabled?: boolean;
   };
   "lease/grant": { TTL: string };
   "lease/leases": { leases?: { ID: string }[] };

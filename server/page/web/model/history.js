@@ -1,17 +1,21 @@
 // A key and its earlier versions. Each version names the revision before which its predecessor can be read. That trail
-// ends at the creation of the key; what was before a deletion takes a replay of the store's whole history.
+// ends at the creation of the key; what was before a deletion takes a replay of the store's whole history. Keystead
+// needs neither: it lists all versions, with their authors.
 
+import { readChanges } from "../api/changes.js";
 import { ignore } from "../api/gateway.js";
 import { readKey } from "../api/kv.js";
 import { keyRange } from "../api/ranges.js";
 import { replay, watch } from "../api/watch.js";
 
+/** @import { Author } from "../api/changes.js" */
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
+/** @typedef {KeyValue & { author?: Author | undefined }} Version */
 /**
  * @typedef {object} History
- * @property {KeyValue[]} versions The newest comes first. A deletion has version 0.
+ * @property {Version[]} versions The newest comes first. A deletion has version 0.
  * @property {"more" | "limit" | "created" | "compacted" | "beginning"} end What is before the oldest one.
  * @property {bigint} revision
  */
@@ -32,7 +36,7 @@ export function keySource(key, at = 0n) {
 }
 
 /**
- * The versions since the key was last created.
+ * The newest versions. On etcd, only those since the key was last created.
  * @param {Bytes} key
  * @param {() => number} wanted How many versions to read.
  * @returns {Source<History>}
@@ -40,6 +44,8 @@ export function keySource(key, at = 0n) {
 export function historySource(key, wanted) {
   return {
     async load({ signal, previous }) {
+      const listed = await listVersions(key, wanted(), previous?.versions ?? [], signal);
+      if (listed) return listed;
       const known = (/** @type {bigint} */ created, /** @type {bigint} */ version) =>
         previous?.versions.find((entry) => entry.createRevision === created && entry.version === version);
       const { entry, revision } = await readKey(key, signal);
@@ -59,6 +65,34 @@ export function historySource(key, wanted) {
     },
     outdated: ({ revision }, { signal }) => watch([keyRange(key)], revision, signal),
   };
+}
+
+/**
+ * Undefined if the server cannot list changes.
+ * @param {Bytes} key
+ * @param {number} wanted
+ * @param {Version[]} known Need not be read again.
+ * @param {AbortSignal} signal
+ * @returns {Promise<History | undefined>}
+ */
+async function listVersions(key, wanted, known, signal) {
+  const listing = await readChanges(keyRange(key), { limit: wanted + 1 }, signal);
+  if (!listing) return undefined;
+  const { changes, more, compacted, revision } = listing;
+  /** @type {Version[]} */
+  const versions = [];
+  for (const { revision: modRevision, isDeleted, lease, author } of changes) {
+    // The version that a compaction has kept is read at the compaction's revision.
+    const entry = isDeleted
+      ? { key, value: "", createRevision: 0n, modRevision, version: 0n, lease }
+      : (known.find((it) => it.modRevision === modRevision) ??
+        (await readKey(key, signal, modRevision > compacted ? modRevision : compacted).catch(ignore("compacted")))
+          ?.entry);
+    if (!entry) return { versions, end: "compacted", revision };
+    versions.push({ ...entry, author });
+    if (isTooMuch(versions)) return { versions, end: "limit", revision };
+  }
+  return { versions, end: more ? "more" : compacted > 1n ? "compacted" : "beginning", revision };
 }
 
 /**

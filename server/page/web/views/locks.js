@@ -4,6 +4,8 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { bytesParameter } from "../dom/route.js";
 import { printable } from "../formats/bytes.js";
+import { duration } from "../formats/units.js";
+import { heldSinceSource } from "../model/changes.js";
 import { isHandoverLease } from "../model/handover.js";
 import { CONTENDERS, lockOf, oldestKeysSource, queuesOf } from "../model/locks.js";
 import { mirrorSource } from "../model/mirror.js";
@@ -12,7 +14,7 @@ import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
 import { firstOf, mirrored, SHOWN } from "../widgets/mirrored.js";
 import { badge, empty, limitedView, loaded, notice } from "../widgets/notice.js";
-import { table } from "../widgets/table.js";
+import { blank, table } from "../widgets/table.js";
 import { confirmKeyDeletion } from "./keys/deletion.js";
 import { confirmRelease } from "./release.js";
 
@@ -84,6 +86,7 @@ function card({ name, type, holders, waiters, obstacles }) {
         },
         { title: "Client", cell: client },
         { title: "Asked", cell: ({ process }) => relativeTime(process?.sinceSecs) },
+        { title: "Held for", cell: (it) => (it.place ? blank() : heldFor(it, holders)) },
         { title: "Fencing token", type: "number", cell: ({ entry }) => keyLink(entry.key, `${entry.createRevision}`) },
         { title: "Lease", type: "number", cell: ({ entry }) => leaseLink(entry.lease) },
         changesAllowed() && {
@@ -94,6 +97,20 @@ function card({ name, type, holders, waiters, obstacles }) {
       ]),
     ),
   );
+}
+
+/**
+ * @param {Contender} holder
+ * @param {Contender[]} holders
+ */
+function heldFor(holder, holders) {
+  const { key, createRevision } = holder.entry;
+  const ahead = holders.findIndex(({ entry }) => entry.key === key);
+  const since = follow(`held ${createRevision} ${key}`, heldSinceSource(holder, ahead)).value;
+  if (since?.timeMs === undefined) return blank();
+  const date = new Date(since.timeMs);
+  const text = `${since.isExact ? "" : "at most "}${duration((Date.now() - since.timeMs) / 1000)}`;
+  return h("time", { datetime: date.toISOString(), title: `Since ${date.toLocaleString()}` }, text);
 }
 
 /** @param {Contender} contender */

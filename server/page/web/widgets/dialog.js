@@ -19,8 +19,9 @@ import { announce, notice } from "./notice.js";
  * @property {string} label
  * @property {boolean} [isDangerous]
  * @property {boolean} [isDisabled]
- * @property {() => Promise<string | undefined>} run Returns a confirmation, or undefined to keep the dialog open.
+ * @property {() => Promise<string | Undoable | undefined>} run Returns a confirmation, or undefined to keep the dialog open.
  */
+/** @typedef {{ text: string, undo: (() => void) | undefined }} Undoable */
 /**
  * @typedef {object} Dialog
  * @property {() => Form} draw
@@ -121,7 +122,8 @@ async function submit(open, action) {
     const confirmation = await action.run();
     if (confirmation !== undefined) {
       if (current === open) closeDialog();
-      announce(confirmation);
+      if (typeof confirmation === "string") announce(confirmation);
+      else announce(confirmation.text, confirmation.undo);
     }
     refresh();
   } catch (error) {

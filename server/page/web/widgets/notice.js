@@ -10,8 +10,10 @@ import { icon } from "./icon.js";
 /** @typedef {"good" | "warning" | "bad" | "neutral"} Tone */
 
 const TOAST_MS = 8000;
+/** It takes longer to notice a mistake than to read a line. */
+const UNDO_MS = 30_000;
 
-/** @type {{ text: string, timer: number } | undefined} */
+/** @type {{ text: string, timer: number, undo: (() => void) | undefined } | undefined} */
 let toast;
 
 /**
@@ -75,17 +77,22 @@ export function failure(error) {
 /**
  * Confirms an action for a few seconds.
  * @param {string} text
+ * @param {() => void} [undo] Is offered as a button.
  */
-export function announce(text) {
+export function announce(text, undo) {
   clearTimeout(toast?.timer);
-  const timer = setTimeout(() => {
-    toast = undefined;
-    redraw();
-  }, TOAST_MS);
-  toast = { text, timer };
+  const timer = setTimeout(
+    () => {
+      toast = undefined;
+      redraw();
+    },
+    undo ? UNDO_MS : TOAST_MS,
+  );
+  toast = { text, timer, undo };
   redraw();
 }
 
 export function announcements() {
-  return h("div.toasts", { "aria-live": "polite" }, toast && h("p", toast.text));
+  const undo = toast?.undo && h("button", { onclick: toast.undo }, "Undo");
+  return h("div.toasts", { "aria-live": "polite" }, toast && h("p", toast.text, undo));
 }

@@ -1,13 +1,14 @@
 // The dialogs that delete. Each says how many keys it will take, and takes none if one has changed since.
 
 import { countKeys, deleteIfUnchanged, deleteRangeIfUnchanged } from "../../api/kv.js";
-import { prefixRange } from "../../api/ranges.js";
+import { keyRange, prefixRange } from "../../api/ranges.js";
 import { h } from "../../dom/element.js";
 import { redraw } from "../../dom/redraw.js";
 import { printable } from "../../formats/bytes.js";
 import { count } from "../../formats/units.js";
 import { openDialog } from "../../widgets/dialog.js";
 import { notice } from "../../widgets/notice.js";
+import { confirmUndo } from "./undo.js";
 
 /** @import { KeyValue } from "../../api/kv.js" */
 /** @import { Bytes } from "../../formats/bytes.js" */
@@ -22,8 +23,9 @@ export function confirmKeyDeletion(shown, effect, blockers = []) {
   /** @type {{ current: KeyValue | undefined } | undefined} */
   let conflict;
   const run = async () => {
-    const { applied, current } = await deleteIfUnchanged(shown, blockers);
-    if (applied) return `Deleted ${name}.`;
+    const { applied, current, revision } = await deleteIfUnchanged(shown, blockers);
+    const undo = shown.lease === 0n ? () => confirmUndo(keyRange(shown.key), revision) : undefined;
+    if (applied) return { text: `Deleted ${name}.`, undo };
     conflict = { current };
     return undefined;
   };
@@ -72,8 +74,9 @@ export function confirmPrefixDeletion(prefix) {
     const { total, revision } = counted;
     const keys = count(total, "key");
     const run = async () => {
-      if (await deleteRangeIfUnchanged(range, revision))
-        return `Deleted the keys with the prefix ${printable(prefix)}.`;
+      const deleted = await deleteRangeIfUnchanged(range, revision);
+      const text = `Deleted the keys with the prefix ${printable(prefix)}.`;
+      if (deleted) return { text, undo: () => confirmUndo(range, deleted) };
       await recount();
       hasConflict = true;
       return undefined;

@@ -3,16 +3,19 @@
 import { prefixRange } from "../../api/ranges.js";
 import { h } from "../../dom/element.js";
 import { follow, perform } from "../../dom/live.js";
+import { route } from "../../dom/route.js";
 import { printable } from "../../formats/bytes.js";
 import { count, number, percent, size } from "../../formats/units.js";
 import { spaceSource } from "../../model/space.js";
 import { countSource } from "../../model/tree.js";
 import { Usage, usageSource } from "../../model/usage.js";
 import { changeButton } from "../../widgets/changes.js";
+import { choice } from "../../widgets/controls.js";
 import { childHref } from "../../widgets/links.js";
 import { empty, failure, loaded } from "../../widgets/notice.js";
 import { spaceReport } from "../../widgets/space.js";
 import { bar, facts, table } from "../../widgets/table.js";
+import { changesTab } from "./changes.js";
 import { confirmPrefixDeletion } from "./deletion.js";
 import { pathHeader } from "./path.js";
 
@@ -39,11 +42,17 @@ export function prefixPanel(readable, prefix, isLimited) {
   const space = readsAll ? follow(`space ${prefix}`, spaceSource(prefix)) : undefined;
   const canDelete = prefix !== "" && Boolean(live.value?.total);
   const remove = canDelete && changeButton("Delete prefix", () => confirmPrefixDeletion(prefix), { isDangerous: true });
+  const { tab = "" } = route().query;
   return h(
     "section.card.panel",
     { key: `prefix ${prefix}`, "aria-label": "Prefix" },
     pathHeader(prefix, remove),
+    choice("tabs", "Parts of the prefix", "tab", tab, [
+      ["", "Space"],
+      ["history", "History"],
+    ]),
     loaded(live, ({ total }) => {
+      if (tab === "history") return changesTab(readable, prefix);
       if (total === 0 && isLimited)
         return empty("key", "This user sees no key here", "There may be keys that they have no permission to read.");
       // Deleted keys take space too.

@@ -1,0 +1,89 @@
+// The newest changes below a prefix, and since when a client holds its lock.
+
+import { readChanges } from "../api/changes.js";
+import { callEach } from "../api/gateway.js";
+import { ascending, keyRange, prefixRange, within } from "../api/ranges.js";
+import { watch } from "../api/watch.js";
+
+/** @import { Change } from "../api/changes.js" */
+/** @import { Range } from "../api/ranges.js" */
+/** @import { Source } from "../dom/live.js" */
+/** @import { Bytes } from "../formats/bytes.js" */
+/** @import { Contender } from "./locks.js" */
+/**
+ * @typedef {object} Changes
+ * @property {Change[]} changes The newest comes first.
+ * @property {boolean} more
+ * @property {boolean} isCompacted
+ * @property {"stored" | "disabled" | "unsupported"} authors
+ * @property {bigint} revision
+ */
+
+/** The changes of a prefix that the page lists, and those of a lock that it searches. */
+const LISTED = 100;
+
+/** Nothing changes by waiting: an etcd stays one, and so does the time at which a client got its lock. */
+const RARELY_MS = 60_000;
+
+/**
+ * @param {Range[]} readable
+ * @param {Bytes} prefix
+ * @returns {Source<Changes>}
+ */
+export function changesSource(readable, prefix) {
+  const ranges = within(readable, prefixRange(prefix));
+  return {
+    async load({ signal }) {
+      const answers = await callEach(ranges, (range) => readChanges(range, { limit: LISTED }, signal));
+      const listings = answers.filter((listing) => listing !== undefined);
+      const changes = listings.flatMap((it) => it.changes);
+      changes.sort((a, b) => ascending(b.revision, a.revision) || ascending(a.key, b.key));
+      const isEnabled = listings.every((it) => it.isEnabled);
+      return {
+        changes: changes.slice(0, LISTED),
+        more: changes.length > LISTED || listings.some((it) => it.more),
+        isCompacted: listings.some((it) => it.compacted > 1n),
+        authors: listings.length < answers.length ? "unsupported" : isEnabled ? "stored" : "disabled",
+        revision: listings.map((it) => it.revision).sort(ascending)[0] ?? 0n,
+      };
+    },
+    outdated: ({ revision }, { signal }) => watch(revision ? ranges : [], revision, signal),
+  };
+}
+
+/**
+ * When a holder got its lock. If the history does not tell, it is the time of the request, and not exact.
+ * @param {Contender} holder
+ * @param {number} ahead The holders that are older.
+ * @returns {Source<{ timeMs: number | undefined, isExact: boolean }>}
+ */
+export function heldSinceSource(holder, ahead) {
+  const { key, createRevision } = holder.entry;
+  return {
+    async load({ signal }) {
+      const queue = prefixRange(`${holder.name}/`);
+      const since = await readChanges(queue, { limit: LISTED, min_revision: createRevision }, signal);
+      if (!since) return { timeMs: undefined, isExact: false };
+      const turn = turnOf(holder, ahead, since.changes);
+      if (turn) return { timeMs: turn.author?.timeMs, isExact: true };
+      const first = { limit: 1, before_revision: createRevision + 1n };
+      const created = (await readChanges(keyRange(key), first, signal))?.changes[0];
+      return { timeMs: created?.author?.timeMs, isExact: !since.more && since.compacted <= createRevision };
+    },
+    outdated: RARELY_MS,
+  };
+}
+
+/**
+ * The deletion that made it the holder's turn. Undefined if none of these changes did.
+ * @param {Pick<Contender, "name" | "sharing" | "entry">} holder
+ * @param {number} ahead
+ * @param {Change[]} changes The newest comes first.
+ */
+export function turnOf({ name, sharing, entry }, ahead, changes) {
+  const rivals = sharing === "read" ? `${name}/write/` : `${name}/`;
+  const left = changes.filter(
+    (it) => it.isDeleted && it.key.startsWith(rivals) && it.createRevision < entry.createRevision,
+  );
+  return left[typeof sharing === "number" ? sharing - ahead - 1 : 0];
+}

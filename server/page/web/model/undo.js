@@ -1,0 +1,82 @@
+// What it takes to undo one revision for some keys. The rules are those of `keystead undo`: a key that was changed later
+// stays, and so does one with a lease.
+
+import { readChanges } from "../api/changes.js";
+import { readKeys, readRange } from "../api/kv.js";
+import { keyRange } from "../api/ranges.js";
+
+/** @import { KeyValue } from "../api/kv.js" */
+/** @import { Range } from "../api/ranges.js" */
+/** @import { Bytes } from "../formats/bytes.js" */
+/**
+ * @typedef {object} Step
+ * @property {Bytes} key
+ * @property {"create" | "update" | "delete" | "later" | "leased"} action The last two leave the key as it is.
+ * @property {Bytes | undefined} value What the key was before the revision.
+ * @property {bigint} modRevision What it has now; 0 if it does not exist.
+ */
+
+/** The page undoes a revision in one transaction, and servers allow 128 operations by default. */
+export const MAX_KEYS = 100;
+
+/**
+ * The steps for the keys that are not as they were. Undefined if the revision has changed too many.
+ * @param {Range} range
+ * @param {bigint} revision
+ * @param {AbortSignal} signal
+ */
+export async function planUndo(range, revision, signal) {
+  const keys = await touchedKeys(range, revision, signal);
+  if (keys.length > MAX_KEYS) return undefined;
+  const read = async (/** @type {bigint} */ at) =>
+    new Map((await readKeys(keys, signal, at)).map((entry) => [entry.key, entry]));
+  const [before, after, now] = [await read(revision - 1n), await read(revision), await read(0n)];
+  const steps = [];
+  for (const key of keys) {
+    const step = stepOf(key, before.get(key), after.get(key), now.get(key));
+    if (step?.action === "create" && (await changedAfter(key, revision, signal))) step.action = "later";
+    if (step) steps.push(step);
+  }
+  return steps;
+}
+
+/**
+ * On etcd, these are the keys that the range had before the revision or after it.
+ * @param {Range} range
+ * @param {bigint} revision
+ * @param {AbortSignal} signal
+ */
+async function touchedKeys(range, revision, signal) {
+  const limit = MAX_KEYS + 1;
+  const listing = await readChanges(range, { limit, min_revision: revision, before_revision: revision + 1n }, signal);
+  const read = async (/** @type {bigint} */ at) =>
+    (await readRange(range, { limit, keys_only: true, revision: at }, signal)).entries;
+  const touched = listing?.changes ?? [...(await read(revision - 1n)), ...(await read(revision))];
+  return [...new Set(touched.map(({ key }) => key))].sort();
+}
+
+/**
+ * A key that does not exist may have been created and deleted again.
+ * @param {Bytes} key
+ * @param {bigint} revision
+ * @param {AbortSignal} signal
+ */
+async function changedAfter(key, revision, signal) {
+  const later = await readChanges(keyRange(key), { limit: 1, min_revision: revision + 1n }, signal);
+  return Boolean(later?.changes.length);
+}
+
+/**
+ * @param {Bytes} key
+ * @param {KeyValue | undefined} before
+ * @param {KeyValue | undefined} after
+ * @param {KeyValue | undefined} now
+ * @returns {Step | undefined}
+ */
+export function stepOf(key, before, after, now) {
+  if (before?.value === now?.value || before?.modRevision === after?.modRevision) return undefined;
+  const step = { key, value: before?.value, modRevision: now?.modRevision ?? 0n };
+  if (before?.lease || now?.lease) return { ...step, action: "leased" };
+  if (now?.modRevision !== after?.modRevision) return { ...step, action: "later" };
+  return { ...step, action: !before ? "delete" : now ? "update" : "create" };
+}

@@ -1,0 +1,82 @@
+// The dialog that takes a revision back. It says what it will do with each key, and does nothing if one changes meanwhile.
+
+import { failedAs } from "../../api/gateway.js";
+import { writeAllIfUnchanged } from "../../api/kv.js";
+import { h } from "../../dom/element.js";
+import { redraw } from "../../dom/redraw.js";
+import { printable } from "../../formats/bytes.js";
+import { count } from "../../formats/units.js";
+import { MAX_KEYS, planUndo } from "../../model/undo.js";
+import { openDialog } from "../../widgets/dialog.js";
+import { badge, notice } from "../../widgets/notice.js";
+import { table } from "../../widgets/table.js";
+
+/** @import { Range } from "../../api/ranges.js" */
+/** @import { Step } from "../../model/undo.js" */
+
+const EFFECTS = {
+  create: () => badge("good", "Returns"),
+  update: () => badge("good", "Gets its earlier value"),
+  delete: () => badge("bad", "Is deleted"),
+  later: () => badge("warning", "Stays: changed later"),
+  leased: () => badge("neutral", "Stays: belongs to a lease"),
+};
+
+/**
+ * @param {Range} range The only keys that are changed.
+ * @param {bigint} revision
+ */
+export function confirmUndo(range, revision) {
+  const title = `Undo revision ${revision}`;
+  /** @type {{ steps: Step[] | undefined } | Error | undefined} */
+  let plan;
+  let hasConflict = false;
+  const replan = async () => {
+    plan = await planUndo(range, revision, new AbortController().signal).then(
+      (steps) => ({ steps }),
+      (/** @type {unknown} */ error) => /** @type {Error} */ (error),
+    );
+    redraw();
+    return undefined;
+  };
+  void replan();
+  openDialog(() => {
+    if (!plan) return { title, body: h("p.loading", "Reading the history…") };
+    if (failedAs(plan, "compacted")) {
+      const command = h("code", `keystead undo ${revision} --backup URL`);
+      return {
+        title,
+        body: notice("warning", "The earlier state is compacted. ", command, " reads it from a backup."),
+      };
+    }
+    if (plan instanceof Error) {
+      const body = notice("bad", `The history could not be read: ${plan.message}.`);
+      return { title, body, action: { label: "Read again", run: replan } };
+    }
+    const { steps } = plan;
+    if (!steps) {
+      const command = h("code", `keystead undo ${revision}`);
+      return { title, body: h("p", `The page undoes at most ${MAX_KEYS} keys. `, command, " takes back any number.") };
+    }
+    if (steps.length === 0) return { title, body: h("p", "The keys are as they were before this revision.") };
+    const writes = steps.filter(({ action }) => action !== "later" && action !== "leased");
+    const keys = count(writes.length, "key");
+    const run = async () => {
+      if (await writeAllIfUnchanged(writes)) return `Took back revision ${revision} for ${keys}.`;
+      hasConflict = true;
+      return replan();
+    };
+    return {
+      title,
+      body: [
+        hasConflict &&
+          notice("bad", h("strong", "Nothing was changed."), " A key was written meanwhile, so all were read again."),
+        table("Keys of the revision", steps, ({ key }) => key, [
+          { title: "Key", cell: ({ key }) => h("span.name", printable(key)) },
+          { title: "Effect", cell: ({ action }) => EFFECTS[action]() },
+        ]),
+      ],
+      action: { label: `Undo for ${keys}`, isDisabled: writes.length === 0, run },
+    };
+  });
+}
