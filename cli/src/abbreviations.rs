@@ -11,9 +11,7 @@ const GENERATIONS: [&str; 4] = [
      member move-leader once put role serve snapshot txn user version watch",
     "dns register resolve services ui",
     "backup standby",
-    "cert init maintenance manual status template",
-    "top",
-    "export history import undo",
+    "cert export history import init maintenance manual status template top undo",
 ];
 
 /// Gives each command, as hidden aliases, the abbreviations that a newer command has made ambiguous.

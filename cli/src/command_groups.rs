@@ -10,7 +10,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Start a cluster",            "serve init cert"),
     ("Read and write keys",        "get put del txn watch export import"),
     ("Coordinate programs",        "lock once elect lease"),
-    ("Find services",              "register resolve services dns template"),
+    ("Find services",              "register resolve services maintenance dns template"),
     ("On call",                    "status top history undo ui"),
     ("Operate the cluster",        "member endpoint move-leader alarm compaction defrag hashkv downgrade check"),
     ("Back up and move data",      "backup snapshot standby make-mirror"),

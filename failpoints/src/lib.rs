@@ -133,7 +133,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 56] = [
+    pub const ALL: [Failpoint; 57] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use crate::child::{StopSignals, check_installed};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::serve::decode_text;
+use crate::text_file;
 use crate::{duration, service_log};
 
 /// Far more than people write.
@@ -98,7 +98,7 @@ fn load(path: &Path) -> Result<Template> {
         let limit = MAX_TEMPLATE_BYTES >> 20;
         return Err(refuse(&format!("a template may have at most {limit} MiB")));
     }
-    let text = decode_text(&bytes).ok_or_else(|| refuse("it is neither UTF-8 nor UTF-16"))?;
+    let text = text_file::decode(&bytes).ok_or_else(|| refuse("it is neither UTF-8 nor UTF-16"))?;
     Ok(Template::new(&name, &text)?)
 }
 

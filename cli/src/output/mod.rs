@@ -17,8 +17,8 @@ mod registry;
 mod simple;
 mod standby;
 mod table;
-mod verdict;
 pub mod top;
+mod verdict;
 
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;

@@ -34,7 +34,6 @@ use tracing::{error, info, warn};
 
 use crate::version;
 use args::Unusable;
-pub use file::decode as decode_text;
 use flags::{REPORTED_VERSION, STOP_WITH_STDIN};
 use given::{Given, Refusal};
 use greeting::Greeting;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::entry::{self, CheckFailure, Follows};
 use super::lazy_watch::LazyWatch;
-use super::maintenance::follower::Follower;
+use super::maintenance::mark_watch::MarkWatch;
 use super::reason::Reason;
 use super::slot::{Slot, delete};
 use super::subject::Subject;
@@ -48,7 +48,7 @@ pub(super) struct Claim {
     plain: Slot,
     further: Slot,
     reason: Reason,
-    marks: Follower,
+    marks: MarkWatch,
     /// The revision at which the slots were seen; 0 while they are only assumed to be empty.
     revision: i64,
     /// The slots must be read again before the claim relies on them.
@@ -113,7 +113,7 @@ impl Claim {
             watch: LazyWatch::new(KeyRange::between(plain.clone(), join(&plain, b"$"))),
             plain: Slot::new(plain),
             further: Slot::new(further),
-            marks: Follower::new(&subject),
+            marks: MarkWatch::new(&subject),
             revision: 0,
             stale: !former_leases.is_empty(),
             unknown_write: None,

@@ -184,7 +184,6 @@ async fn detect_and_serve(
 fn loopback(
     address: Option<SocketAddr>,
     meter: Rc<ClientMeter>,
-    address: Option<SocketAddr>,
     limits: Rc<ConnectionLimits>,
     handler: Rc<impl Handler>,
     stopping: watch::Receiver<bool>,

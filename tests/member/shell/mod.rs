@@ -7,8 +7,8 @@ mod names;
 mod registry;
 mod rotation;
 mod running;
-mod status;
 mod services_file;
+mod status;
 mod supervisor;
 mod terminal;
 

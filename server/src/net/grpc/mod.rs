@@ -57,8 +57,6 @@ impl Metadata {
     pub(crate) fn user(&self) -> Option<&str> {
         Some(self.credential.as_ref()?.user()?)
     }
-    /// The client's address, also if the member's own gateway makes the call. None for a Unix socket.
-    pub address: Option<SocketAddr>,
 }
 
 /// Refuses a call before anything was sent: the answer has only headers.

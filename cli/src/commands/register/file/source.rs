@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::format::{self, Entries};
-use crate::serve::decode_text;
+use crate::text_file;
 
 /// Room for a few thousand services.
 const MAX_FILE_BYTES: usize = 1 << 20;
@@ -60,7 +60,7 @@ impl Source {
         self.loaded.clone_from(&content);
         let name = self.path.display();
         let bytes = content.map_err(|error| format!("{name}: {error}"))?;
-        let text = decode_text(&bytes).ok_or_else(|| {
+        let text = text_file::decode(&bytes).ok_or_else(|| {
             let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
             let line = valid.matches('\n').count() + 1;
             format!("{name}:{line}: the text is neither UTF-8 nor UTF-16")

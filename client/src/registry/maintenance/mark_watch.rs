@@ -13,7 +13,7 @@ use crate::registry::subject::Subject;
 use crate::watch::notice::{Event, Notice};
 
 /// What one claim knows of its marks.
-pub(in crate::registry) struct Follower {
+pub(in crate::registry) struct MarkWatch {
     /// The mark of the instance, and then those of its hosts.
     pub(in crate::registry) slots: Vec<Slot>,
     hosts: KeyRange,
@@ -21,12 +21,12 @@ pub(in crate::registry) struct Follower {
     host_watch: Option<LazyWatch>,
 }
 
-impl Follower {
+impl MarkWatch {
     /// Sends nothing, and assumes that there is no mark.
-    pub(in crate::registry) fn new(subject: &Subject) -> Follower {
+    pub(in crate::registry) fn new(subject: &Subject) -> MarkWatch {
         let targets = subject.maintenance_targets();
         let hosts = KeyRange::prefix(hosts_prefix(subject.service()));
-        Follower {
+        MarkWatch {
             slots: targets.iter().map(|it| Slot::new(it.key())).collect(),
             host_watch: Some(LazyWatch::new(hosts.clone())),
             hosts,
