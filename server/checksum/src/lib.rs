@@ -6,6 +6,21 @@
 use crc_fast::CrcAlgorithm::Crc32Iscsi;
 use crc_fast::Digest;
 
+/// The polynomial of CRC-32C without its x^32. As in a checksum, the highest bit stands for x^0.
+const POLYNOMIAL: u32 = 0x82f6_3b78;
+
+/// Entry `n` is the factor that moves a checksum past 2^n bytes.
+static SHIFTS: [u32; usize::BITS as usize] = {
+    let x_to_the_8 = 1 << (31 - 8);
+    let mut shifts = [x_to_the_8; usize::BITS as usize];
+    let mut n = 1;
+    while n < shifts.len() {
+        shifts[n] = multiply(shifts[n - 1], shifts[n - 1]);
+        n += 1;
+    }
+    shifts
+};
+
 /// The checksum of `bytes`.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
@@ -19,8 +34,26 @@ pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
 }
 
 /// The checksum of two inputs in a row, from their own checksums and the length of the second.
-pub fn crc32c_combine(first: u32, second: u32, second_bytes: usize) -> u32 {
-    crc_fast::checksum_combine(Crc32Iscsi, first.into(), second.into(), second_bytes as u64) as u32
+///
+/// A compaction calls this for every few rows. The function of `crc-fast` builds its matrices anew in each call, which
+/// takes longer than reading these rows.
+pub fn crc32c_combine(mut first: u32, second: u32, mut second_bytes: usize) -> u32 {
+    while first != 0 && second_bytes != 0 {
+        first = multiply(first, SHIFTS[second_bytes.trailing_zeros() as usize]);
+        second_bytes &= second_bytes - 1;
+    }
+    first ^ second
+}
+
+/// The product of two polynomials, modulo that of the checksum.
+const fn multiply(mut a: u32, mut b: u32) -> u32 {
+    let mut product = 0;
+    while a != 0 {
+        product ^= b * (a >> 31);
+        a <<= 1;
+        b = (b >> 1) ^ (POLYNOMIAL * (b & 1));
+    }
+    product
 }
 
 #[cfg(test)]
@@ -43,11 +76,18 @@ mod tests {
             for cut in [0, length / 3, length] {
                 let (first, second) = input.split_at(cut);
                 assert_eq!(crc32c_append(crc32c(first), second), expected);
-                if length % 100 < 2 {
-                    let combined = crc32c_combine(crc32c(first), crc32c(second), second.len());
-                    assert_eq!(combined, expected, "{cut} of {length} bytes");
-                }
+                let combined = crc32c_combine(crc32c(first), crc32c(second), second.len());
+                assert_eq!(combined, expected, "{cut} of {length} bytes");
             }
+        }
+    }
+
+    #[test]
+    fn checksums_are_combined_as_by_another_library_across_terabytes() {
+        let (first, second) = (crc32c(b"first"), crc32c(b"second"));
+        for bytes in (0..usize::BITS).map(|shift| usize::MAX >> shift) {
+            let expected = ::crc32c::crc32c_combine(first, second, bytes);
+            assert_eq!(crc32c_combine(first, second, bytes), expected, "{bytes}");
         }
     }
 }
