@@ -43,6 +43,8 @@ pub enum Failpoint {
     KeepStalledClient,
     /// A compaction removes the tombstone at exactly its revision.
     DropCompactionTombstone,
+    /// The hash of a compaction includes rows that an earlier compaction without a hash has removed.
+    HashRemovedRows,
     /// A follower revokes leases by its own clock.
     RevokeAsFollower,
     /// A new leader uses its old deadlines, which lack the renewals that other leaders answered.
@@ -133,7 +135,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 57] = [
+    pub const ALL: [Failpoint; 58] = [
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -148,6 +150,7 @@ impl Failpoint {
         Failpoint::ProgressTooEarly,
         Failpoint::KeepStalledClient,
         Failpoint::DropCompactionTombstone,
+        Failpoint::HashRemovedRows,
         Failpoint::RevokeAsFollower,
         Failpoint::KeepOldDeadlines,
         Failpoint::LeaveCheckpoint,
@@ -210,6 +213,7 @@ impl Failpoint {
             Failpoint::ProgressTooEarly => "progress_too_early",
             Failpoint::KeepStalledClient => "keep_stalled_client",
             Failpoint::DropCompactionTombstone => "drop_compaction_tombstone",
+            Failpoint::HashRemovedRows => "hash_removed_rows",
             Failpoint::RevokeAsFollower => "revoke_as_follower",
             Failpoint::KeepOldDeadlines => "keep_old_deadlines",
             Failpoint::LeaveCheckpoint => "leave_checkpoint",

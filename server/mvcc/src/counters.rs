@@ -15,6 +15,8 @@ pub struct Counters {
     pub compact_steps: u64,
     /// Rows removed by physical compaction.
     pub rows_removed: u64,
+    /// Rows that compactions have read for their hashes.
+    pub rows_hashed: u64,
     /// Index checkpoints written.
     pub checkpoints: u64,
     /// Rows that were evicted from memory.
@@ -33,6 +35,7 @@ pub(crate) struct AtomicCounters {
     pub rows_flushed: AtomicU64,
     pub compact_steps: AtomicU64,
     pub rows_removed: AtomicU64,
+    pub rows_hashed: AtomicU64,
     pub checkpoints: AtomicU64,
     pub rows_evicted: AtomicU64,
     pub defragmentations: AtomicU64,
@@ -61,6 +64,7 @@ impl AtomicCounters {
             rows_flushed: read(&self.rows_flushed),
             compact_steps: read(&self.compact_steps),
             rows_removed: read(&self.rows_removed),
+            rows_hashed: read(&self.rows_hashed),
             checkpoints: read(&self.checkpoints),
             rows_evicted: read(&self.rows_evicted),
             defragmentations: read(&self.defragmentations),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::counters::AtomicCounters;
-use crate::hashing::compaction_hash::KeptHashes;
+use crate::hashing::compaction_hash::{HashedRows, KeptHashes};
 use crate::index::Index;
 use crate::lmdb::durable_state::{DurableError, DurableState, FORMAT};
 use crate::lmdb::env::{EnvNumber, Environment, Snapshot, sync_dir};
@@ -254,6 +254,7 @@ pub(crate) fn assemble(
             shared,
             durable,
             hashing: None,
+            hashed_rows: HashedRows::default(),
             checkpoints,
             copying: Weak::new(),
             retired: Vec::new(),

@@ -17,6 +17,8 @@ pub struct Options {
     /// About how many rows one step of physical compaction removes. It reads up to 16 times as many, or fewer
     /// large ones.
     pub compact_step_rows: usize,
+    /// Whether every compaction reads all rows for its hash, so that it finds damage in unchanged ones too.
+    pub compaction_reads_all: bool,
     /// How many read transactions may be open at once: two for each reading thread, and a margin.
     pub max_readers: u32,
     /// How much an export or a hash may keep from being reused before it is ended, if the store is smaller than this.
@@ -38,6 +40,7 @@ impl Default for Options {
             recent_rows_bytes: 32 << 20,
             flush_txn_bytes: 4 << 20,
             compact_step_rows: 4096,
+            compaction_reads_all: false,
             max_readers: 512,
             long_read_bytes: GIB,
             checkpoint_min_rows: 50_000,

@@ -69,6 +69,8 @@ pub struct Config {
     pub compaction_batch: usize,
     /// The pause between these steps.
     pub compaction_pause: Duration,
+    /// Whether every compaction reads all rows for its hash, for a corruption check.
+    pub compaction_reads_all: bool,
     /// When the member defragments its store by itself.
     pub auto_defrag: flusher::AutoDefrag,
     /// A warning is logged if applying a log entry takes longer.
@@ -105,6 +107,7 @@ impl Config {
             checkpoint_interval: Duration::from_secs(600),
             compaction_batch: 10_000,
             compaction_pause: Duration::from_millis(10),
+            compaction_reads_all: false,
             auto_defrag: flusher::AutoDefrag::default(),
             slow_apply: Duration::from_millis(100),
         }

@@ -379,6 +379,7 @@ fn raft_config(
         wal_first_segment_bytes: segment_bytes / FIRST_SEGMENT_PART,
         // Keep one segment of entries for followers that are behind.
         wal_retained_bytes: segment_bytes,
+        compaction_reads_all: config.compact_hash_check_interval.is_some(),
         slow_apply: config.warn_after.apply,
         ..config.consensus.clone()
     }

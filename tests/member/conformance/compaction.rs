@@ -94,3 +94,26 @@ async fn hashes_are_equal_around_a_compaction_at_a_tombstone() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn hashes_are_equal_after_compactions_that_remove_few_of_many_rows() {
+    on_both(async |s| {
+        let key = |number: i64| format!("k{:03}", number % 120);
+        let mut revision = 1;
+        for number in 0..120 {
+            s.call(put(&key(number), "first")).await.ok();
+            revision += 1;
+        }
+        for round in 0..12 {
+            s.call(put(&key(round * 37), "again")).await.ok();
+            s.call(delete(&key(round * 37))).await.ok();
+            s.call(put(&key(round * 53), "other")).await.ok();
+            revision += 3;
+            let revision = revision - round % 3;
+            let physical = true;
+            s.call(CompactionRequest { revision, physical }).await.ok();
+            s.call(HashKvRequest { revision }).await.ok();
+        }
+    })
+    .await;
+}

@@ -4,6 +4,7 @@
 mod false_alarms;
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -140,6 +141,16 @@ fn alter_bytes(file: &Path) {
     fs::write(file, content).expect("the file is writable");
 }
 
+/// Like [`alter_bytes`], for a file that a member has open.
+fn alter_in_place(path: &Path) {
+    let content = fs::read(path).expect("the file is readable");
+    let file = fs::File::options().write(true).open(path);
+    let file = file.expect("the file is writable");
+    for at in (0..content.len()).filter(|&at| content[at..].starts_with(WRITTEN)) {
+        file.write_all_at(ALTERED, at as u64).expect("written");
+    }
+}
+
 fn replaced(bytes: &[u8], count: &mut usize) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for at in 0..bytes.len().saturating_sub(WRITTEN.len() - 1) {
@@ -247,6 +258,29 @@ async fn the_compaction_hash_check_names_the_corrupt_member() {
         expect_alarm(cluster, other, id).await;
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_the_compaction_hash_check_a_compaction_finds_damage_in_an_unchanged_row() {
+    let check = ["--feature-gates", "CompactHashCheck=true"];
+    let mut cluster = Cluster::start(Kind::Keystead, 1, &check)
+        .await
+        .expect("Keystead is always built");
+    let id = id_of(&cluster, 0).await;
+    let compaction = |revision, physical| CompactionRequest { revision, physical };
+    put(&cluster, 0, WRITTEN).await.expect("a write");
+    let compacted = compaction(2, true).send(cluster.channel(0)).await;
+    compacted.expect("compacted");
+    let store = Path::new(cluster.member(0).flag("--data-dir")).join("member/store");
+    alter_in_place(&store.join("env-00000001/data.mdb"));
+    let other = PutRequest {
+        key: "other".into(),
+        ..PutRequest::default()
+    };
+    other.send(cluster.channel(0)).await.expect("a write");
+    let compacted = compaction(3, false).send(cluster.channel(0)).await;
+    compacted.expect("compacted");
+    expect_alarm(&cluster, 0, id).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use crate::counters::AtomicCounters;
+use crate::hashing::compaction_hash::HashedRows;
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::{self, EnvNumber, Environment, sync_dir};
 use crate::lmdb::store_dir;
@@ -58,6 +59,7 @@ impl Flusher {
         } = imported;
         let fresh = Arc::try_unwrap(store.0).map_err(|_| FlushError::Storage(still_read()))?;
         self.hashing = None;
+        self.hashed_rows = HashedRows::default();
         self.discard_checkpoints()?;
         store_dir::switch(&self.shared.dir, self.env().number(), &env)?;
         self.copying = Weak::new();

@@ -9,20 +9,28 @@
 //!  second: rows not replaced since │ first: every row, and which older rows it replaced
 //! ```
 //!
+//! Of the older rows, only the [blocks](super::blocks) that lose a row are read. The first hash after a start has no
+//! blocks and reads all rows.
+//!
 //! As in etcd, a compaction that begins before the previous one has finished leaves no hash, and a restart forgets all
 //! hashes.
 
-use keystead_checksum::{crc32c, crc32c_append, crc32c_combine};
+use std::mem::take;
+
+use keystead_checksum::crc32c;
 use parking_lot::Mutex;
 
-use super::hash_bytes::{BUCKET, bucket_key};
+use super::blocks::{BlockHasher, Blocks, RowsHash};
+use super::hash_bytes::BUCKET;
 use crate::lmdb::env::Snapshot;
 use crate::pacing::read_cost;
-use crate::row::Header;
 use crate::{HashKv, ReadError, Revision};
 
 /// How many hashes are kept, as in etcd.
 const KEPT_HASHES: usize = 10;
+
+/// Finding a block counts as so many rows of a step, because it may wait for the disk.
+const SEEK_ROWS: usize = 128;
 
 /// The hashes of the last finished compactions, oldest first.
 #[derive(Default)]
@@ -50,13 +58,36 @@ impl KeptHashes {
     }
 }
 
+/// What the last hash has found out about the rows that its compaction keeps. Empty after a start.
+#[derive(Default)]
+pub(crate) struct HashedRows {
+    /// The revision of that compaction.
+    compacted: i64,
+    blocks: Blocks,
+}
+
+impl HashedRows {
+    /// Call it for the rows that the compaction at `compacted` removes, because that compaction may have no hash.
+    pub(crate) fn forget(&mut self, removed: &[Revision], compacted: i64) {
+        if compacted != self.compacted && !failpoint!(HashRemovedRows) {
+            for &row in removed {
+                self.blocks.mark_stale(row);
+            }
+        }
+    }
+}
+
 /// Computes the hash of one compaction, before its rows are removed.
 pub(crate) struct CompactionHash {
     /// The revision of the previous compaction, which has finished.
     before: i64,
     revision: i64,
+    phase: Phase,
     next: Revision,
-    newer: RowsHash,
+    rows_read: u64,
+    /// The blocks of the last hash, as far as they are not reached yet.
+    known: Blocks,
+    newer: BlockHasher,
     /// Whether a row written since the previous compaction is still visible at the compacted revision, or is a
     /// tombstone exactly there.
     newer_visible: bool,
@@ -64,71 +95,63 @@ pub(crate) struct CompactionHash {
     live_keys_added: i64,
     /// The older rows that newer ones have replaced, as far as they are not reached yet. The next one is last.
     replaced: Vec<Revision>,
-    older: OlderRows,
+    /// The older rows that are still visible.
+    older: BlockHasher,
+    /// All older rows. Needed only if no row is visible, so it ends at the first visible row.
+    all_older: RowsHash,
 }
 
-/// The hash of the rows that the previous compaction has left.
-enum OlderRows {
-    /// The newer rows must be hashed first.
-    Pending,
-    Hashing {
-        /// Needed only if no row is visible, so it ends at the first visible row.
-        all: RowsHash,
-        visible: RowsHash,
-    },
-    Hashed(RowsHash),
-}
-
-/// The hash of consecutive rows, and the number of bytes hashed.
-#[derive(Clone, Copy, Default)]
-struct RowsHash {
-    hash: u32,
-    bytes: usize,
-}
-
-impl RowsHash {
-    fn add(&mut self, revision: Revision, header: Header, payload: &[u8]) {
-        let key = bucket_key(revision, header.tombstone);
-        self.hash = crc32c_append(self.hash, &key);
-        self.hash = crc32c_append(self.hash, payload);
-        self.bytes += key.len() + payload.len();
-    }
-
-    fn then(self, next: Self) -> Self {
-        Self {
-            hash: crc32c_combine(self.hash, next.hash, next.bytes),
-            bytes: self.bytes + next.bytes,
-        }
-    }
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    NewerRows,
+    OlderRows,
+    Complete(u32),
 }
 
 impl CompactionHash {
     /// Begins the hash of the compaction at `revision`. `before` is the previous compaction, which has finished; -1 for
     /// none.
-    pub(crate) fn new(before: i64, revision: i64) -> Self {
+    pub(crate) fn new(before: i64, revision: i64, hashed: HashedRows) -> Self {
         Self {
             before,
             revision,
+            phase: Phase::NewerRows,
             next: Revision::new(before + 1, 0),
-            newer: RowsHash::default(),
+            rows_read: 0,
+            known: hashed.blocks,
+            newer: BlockHasher::default(),
             newer_visible: false,
             live_keys_added: 0,
             replaced: Vec::new(),
-            older: OlderRows::Pending,
+            older: BlockHasher::default(),
+            all_older: RowsHash::default(),
         }
     }
 
-    /// Hashes at most `rows` more rows, or fewer large ones. Returns true when the hash is complete.
+    /// Hashes at most `rows` more rows or blocks, or fewer large rows. The step that completes the hash returns what the
+    /// next compaction can reuse.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] and [`ReadError::Storage`]: this compaction leaves no hash.
-    pub(crate) fn step(&mut self, snapshot: &Snapshot, rows: usize) -> Result<bool, ReadError> {
-        let left = match self.older {
-            OlderRows::Pending => self.hash_newer(snapshot, rows)?,
-            OlderRows::Hashing { .. } | OlderRows::Hashed(_) => rows,
-        };
-        self.hash_older(snapshot, left)?;
-        Ok(matches!(self.older, OlderRows::Hashed(_)))
+    pub(crate) fn step(
+        &mut self,
+        snapshot: &Snapshot,
+        mut rows: usize,
+    ) -> Result<Option<HashedRows>, ReadError> {
+        if self.phase == Phase::NewerRows {
+            rows = self.hash_newer(snapshot, rows)?;
+        }
+        let completes = self.phase == Phase::OlderRows && self.hash_older(snapshot, rows)?;
+        Ok(completes.then(|| self.complete()))
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        matches!(self.phase, Phase::Complete(_))
+    }
+
+    /// How many rows were read so far.
+    pub(crate) fn rows_read(&self) -> u64 {
+        self.rows_read
     }
 
     /// Hashes the rows written since the previous compaction. Returns how many of `rows` are left for this step.
@@ -139,13 +162,20 @@ impl CompactionHash {
             }
             rows = rows.saturating_sub(read_cost(payload));
             self.next = revision.next();
-            self.newer.add(revision, header, payload);
-            self.live_keys_added += i64::from(!header.tombstone);
+            self.rows_read += 1;
             match header.previous {
-                Some(replaced) if replaced.main <= self.before => self.replaced.push(replaced),
-                Some(_) => self.live_keys_added -= 1,
+                Some(replaced) if replaced.main <= self.before => {
+                    self.replaced.push(replaced);
+                    self.known.mark_stale(replaced);
+                }
+                Some(replaced) => {
+                    self.live_keys_added -= 1;
+                    self.newer.mark_stale(replaced);
+                }
                 None => {}
             }
+            self.newer.add_row(revision, header, payload);
+            self.live_keys_added += i64::from(!header.tombstone);
             self.newer_visible |= header.tombstone && revision.main == self.revision;
             Ok(true)
         })?;
@@ -153,59 +183,89 @@ impl CompactionHash {
             self.newer_visible |= self.live_keys_added > 0;
             self.replaced.sort_unstable_by(|a, b| b.cmp(a));
             self.next = Revision::new(0, 0);
-            self.older = OlderRows::Hashing {
-                all: RowsHash::default(),
-                visible: RowsHash::default(),
-            };
+            self.phase = Phase::OlderRows;
         }
         Ok(rows)
     }
 
-    fn hash_older(&mut self, snapshot: &Snapshot, mut rows: usize) -> Result<(), ReadError> {
-        let OlderRows::Hashing { all, visible } = &mut self.older else {
-            return Ok(());
-        };
-        snapshot.walk(self.next, self.before, |revision, header, payload| {
+    /// Hashes the rows that the previous compaction has left. Returns true after the last one.
+    fn hash_older(&mut self, snapshot: &Snapshot, mut rows: usize) -> Result<bool, ReadError> {
+        while let Some(block) = self.known.first() {
+            if block.is_stale {
+                rows = self.read_older(snapshot, block.last, rows)?;
+            }
             if rows == 0 {
+                return Ok(false);
+            }
+            if block.is_stale {
+                rows = rows.saturating_sub(SEEK_ROWS);
+            } else {
+                self.older.add_block(block);
+                rows -= 1;
+            }
+            self.next = block.last.next();
+            self.known.remove_first();
+        }
+        let end = Revision::new(self.before, u32::MAX);
+        Ok(self.read_older(snapshot, end, rows)? > 0)
+    }
+
+    /// Reads the older rows up to `last`. Returns how many of `rows` are left, which is 0 unless all were read.
+    fn read_older(
+        &mut self,
+        snapshot: &Snapshot,
+        last: Revision,
+        mut rows: usize,
+    ) -> Result<usize, ReadError> {
+        snapshot.walk(self.next, last.main, |revision, header, payload| {
+            if rows == 0 || revision > last {
                 return Ok(false);
             }
             rows = rows.saturating_sub(read_cost(payload));
             self.next = revision.next();
-            // A tombstone exactly at the previous compaction revision is never part of a hash.
-            if header.tombstone {
-                return Ok(true);
+            self.rows_read += 1;
+            let is_replaced = self.replaced.pop_if(|row| *row == revision).is_some();
+            match (header.tombstone, is_replaced) {
+                (false, false) => self.older.add_row(revision, header, payload),
+                (false, true) if self.older.is_empty() => {
+                    self.all_older.add(revision, header, payload);
+                }
+                // A tombstone exactly at the previous compaction revision is never part of a hash.
+                _ => {}
             }
-            if self.replaced.last() != Some(&revision) {
-                visible.add(revision, header, payload);
-                return Ok(true);
-            }
-            self.replaced.pop();
-            if visible.bytes == 0 {
-                all.add(revision, header, payload);
-            }
-            Ok(true)
+            Ok(revision < last)
         })?;
-        if rows > 0 {
-            // etcd's rule: if no key is left at the compacted revision, all rows are included.
-            let none_visible = !self.newer_visible && visible.bytes == 0;
-            self.older = OlderRows::Hashed(if none_visible { *all } else { *visible });
-        }
-        Ok(())
+        Ok(rows)
     }
 
-    /// Makes the hash available. Call it when the compaction has finished.
-    pub(crate) fn keep(self, kept: &KeptHashes) {
-        let OlderRows::Hashed(older) = self.older else {
-            return;
+    fn complete(&mut self) -> HashedRows {
+        let (older, newer) = (take(&mut self.older), take(&mut self.newer));
+        // etcd's rule: if no key is left at the compacted revision, all rows are included.
+        let older_hash = match !self.newer_visible && older.is_empty() {
+            true => self.all_older,
+            false => older.hash(),
         };
         let bucket = RowsHash {
             hash: crc32c(BUCKET),
             bytes: BUCKET.len(),
         };
-        kept.add(HashKv {
-            hash: bucket.then(older).then(self.newer).hash,
-            compact_revision: self.before,
-            hash_revision: self.revision,
-        });
+        self.phase = Phase::Complete(bucket.then(older_hash).then(newer.hash()).hash);
+        // This frees the memory of the old blocks.
+        self.known = Blocks::default();
+        HashedRows {
+            compacted: self.revision,
+            blocks: older.into_blocks(newer),
+        }
+    }
+
+    /// Makes the hash available. Call it when the compaction has finished.
+    pub(crate) fn keep(self, kept: &KeptHashes) {
+        if let Phase::Complete(hash) = self.phase {
+            kept.add(HashKv {
+                hash,
+                compact_revision: self.before,
+                hash_revision: self.revision,
+            });
+        }
     }
 }

@@ -8,7 +8,7 @@
 //! unless it is exactly at the compaction revision.
 //!
 //! A compaction reads only the rows since the previous one, so its cost depends on what was replaced and not on the
-//! size of the store. (Hashing reads more: see [`crate::hashing::compaction_hash`].) Each step commits its removals and the
+//! size of the store. (For its hash, see [`crate::hashing::compaction_hash`].) Each step commits its removals and the
 //! cursor in one transaction, so a restart continues there. The index drops the versions after the commit. Until then
 //! readers cannot reach them, because reads below the compaction revision are refused.
 
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use super::flush::{FlushError, Flusher};
 use crate::counters::AtomicCounters;
-use crate::hashing::compaction_hash::CompactionHash;
+use crate::hashing::compaction_hash::{CompactionHash, HashedRows};
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::Snapshot;
 use crate::lmdb::read_ahead;
@@ -99,6 +99,7 @@ impl Flusher {
             });
         }
         let step = self.find_superseded(target)?;
+        self.hashed_rows.forget(&step.superseded, target);
         let deleted = self.retry_once(|flusher| flusher.remove(&step, target))?;
         self.forget_in_index(&step.keys, target);
         if step.finished {
@@ -122,20 +123,27 @@ impl Flusher {
         if let Some(revision) = first.filter(|&first| first > 0)
             && before == self.durable.physically_compacted
         {
-            self.hashing = Some(CompactionHash::new(before, revision));
+            let hashed = std::mem::take(&mut self.hashed_rows);
+            self.hashing = Some(CompactionHash::new(before, revision, hashed));
         }
     }
 
     /// Continues the hash of the compaction. Returns true when it is complete or none is needed.
     fn hash_before_removal(&mut self) -> Result<bool, FlushError> {
-        if self.hashing.is_none() {
+        let env = self.env();
+        let Some(hashing) = self.hashing.as_mut().filter(|it| !it.is_complete()) else {
             return Ok(true);
-        }
-        let snapshot = self.env().snapshot()?;
+        };
         let rows = self.shared.options.compact_step_rows.max(1) * READS_PER_REMOVAL;
-        let step = |hashing: &mut CompactionHash| hash_paced(hashing, &snapshot, rows);
-        match self.hashing.as_mut().map_or(Ok(true), step) {
-            Ok(hashed) => Ok(hashed),
+        match hash_paced(hashing, &env.snapshot()?, rows) {
+            Ok(None) => Ok(false),
+            Ok(Some(hashed)) => {
+                AtomicCounters::add(&self.shared.counters.rows_hashed, hashing.rows_read());
+                if !self.shared.options.compaction_reads_all {
+                    self.hashed_rows = hashed;
+                }
+                Ok(true)
+            }
             // The damaged row is reported when it is read. Compaction continues without a hash.
             Err(ReadError::Corrupt(_)) => {
                 self.hashing = None;
@@ -247,18 +255,18 @@ impl Flusher {
     }
 }
 
-/// Hashes about `rows` more rows. Returns true when the hash is complete.
+/// Hashes about `rows` more rows. Returns what [`CompactionHash::step`] returns.
 fn hash_paced(
     hashing: &mut CompactionHash,
     snapshot: &Snapshot,
     rows: usize,
-) -> Result<bool, ReadError> {
+) -> Result<Option<HashedRows>, ReadError> {
     let mut pacer = Pacer::start();
     for _ in 0..rows.div_ceil(HASHES_PER_PAUSE) {
-        if hashing.step(snapshot, HASHES_PER_PAUSE.min(rows))? {
-            return Ok(true);
+        if let Some(hashed) = hashing.step(snapshot, HASHES_PER_PAUSE.min(rows))? {
+            return Ok(Some(hashed));
         }
         pacer.pause();
     }
-    Ok(false)
+    Ok(None)
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::checkpoint_state::Checkpoints;
 use crate::counters::AtomicCounters;
-use crate::hashing::compaction_hash::CompactionHash;
+use crate::hashing::compaction_hash::{CompactionHash, HashedRows};
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::EnvNumber;
 use crate::lmdb::env::{Environment, WriteTxn};
@@ -25,6 +25,8 @@ pub struct Flusher {
     pub(crate) durable: DurableState,
     /// The hash that must be complete before physical compaction removes the first row.
     pub(crate) hashing: Option<CompactionHash>,
+    /// What the next such hash need not read again.
+    pub(crate) hashed_rows: HashedRows,
     pub(crate) checkpoints: Checkpoints,
     /// Alive while a defragmentation copies the store. Physical compaction waits meanwhile.
     pub(crate) copying: Weak<()>,

@@ -1,6 +1,7 @@
 //! Tests the store through its public interface, most of them by comparing it with a simple model.
 
 mod compaction;
+mod compaction_hashes;
 mod copies;
 mod defragmentation;
 mod durability;

@@ -133,6 +133,7 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
     let store_options = mvcc::Options {
         recent_rows_bytes: config.ring_bytes,
         compact_step_rows: config.compaction_batch,
+        compaction_reads_all: config.compaction_reads_all,
         map_bytes: config.map_bytes,
         reserve_bytes: config.flush_reserve_bytes(),
         ..mvcc::Options::default()
