@@ -51,7 +51,7 @@ scenario("every view works, empty and full, and shows markup as text", {}, async
 
   await goTo(page, "Keys");
   await page.getByRole("searchbox").fill("onerror");
-  await page.getByRole("link", { name: MARKUP, exact: true }).click();
+  await page.getByRole("list", { name: "Matches" }).getByRole("link", { name: MARKUP, exact: true }).click();
   await shows(region(page, "Key").locator("pre, .code"), MARKUP);
   await page.getByRole("link", { name: "History" }).click();
   await shows(page.getByRole("list", { name: "History" }), MARKUP);
@@ -373,7 +373,7 @@ scenario("Top names the busy client and the history that fills the store", {}, a
     await goTo(page, "Keys");
     return shows(region(page, "Prefix"), /Largest.*images\/.*status\/.*only current keys/s);
   }
-  const largest = /Largest.*100% in status\/heartbeat.*images\//s;
+  const largest = /Largest.*status\/.*100% in heartbeat.*images\//s;
   await shows(region(page, "Space"), largest);
   await cluster.command("lock", TTL, "report", "--", "sh", "-c", "echo held; exec sleep 300").firstLine();
   await allowChanges(page);

@@ -53,7 +53,7 @@ impl<'a> Members<'a> {
         let given = &self.context.options.endpoints;
         let mut asked = self.ask(given.clone()).await;
         let mut listed = list(&asked).await?;
-        listed.retain(|member| !member.name.is_empty());
+        listed.retain(|member| !member.client_urls.is_empty());
         listed.sort_by(|a, b| a.name.cmp(&b.name));
         let find = |asked: &Asked, id| {
             let mut answered = asked.values().flatten();
