@@ -380,7 +380,7 @@ scenario("Top names the busy client and the history that fills the store", {}, a
   const holder = region(page, "Clients").getByRole("row").filter({ hasText: "sh, 1 connection" });
   await holder.getByRole("button", { name: "Disconnect" }).click();
   await confirm(page, "Close connections");
-  assert.match(`${cluster.members[0].program?.stderr}`, /program \\"sh\\"","connections":1/);
+  await eventually(() => assert.match(`${cluster.members[0].program?.stderr}`, /program \\"sh\\"","connections":1/));
   await goTo(page, "Keys");
   await shows(region(page, "Prefix"), largest);
 });

@@ -216,6 +216,7 @@ fn scalar(kind: &Kind, value: &str) -> Result<Option<Value>, &'static str> {
             .map(|it| Value::Varint(it.into()))
             .or(Err("true or false")),
         Kind::Int64 => integer_in(i64::MIN.into(), i64::MAX.into()).ok_or("an integer of 64 bits"),
+        Kind::Uint32 => integer_in(0, u32::MAX.into()).ok_or("an unsigned integer of 32 bits"),
         Kind::Uint64 => integer_in(0, u64::MAX.into()).ok_or("an unsigned integer of 64 bits"),
         Kind::String => string
             .map(|it| Value::Delimited(it.into()))

@@ -145,18 +145,13 @@ function visible(text) {
 /** @param {Client} client */
 function disconnectButton(client) {
   const { host, user, program } = client.name;
-  const which = [user && `of the user ${visible(user)}`, program && `of ${visible(program)}`]
-    .filter(Boolean)
-    .join(" and ");
+  const which = [user && ` as ${visible(user)}`, program && ` by ${visible(program)}`].join("");
   const run = async () => `Closed ${count(await disconnect(client), "connection")}.`;
   const confirm = () =>
     openDialog(() => ({
       title: "Disconnect a client",
       body: [
-        h(
-          "p",
-          `This closes all connections ${which} from ${addressOf(client.name)}, and ends their calls and watches.`,
-        ),
+        h("p", `This closes all connections from ${addressOf(client.name)}${which}, and ends their calls and watches.`),
         h("p.footnote", "Most clients connect again at once. To keep one out, delete its user."),
       ],
       action: { label: "Close connections", isDangerous: true, run },
