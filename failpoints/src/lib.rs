@@ -135,7 +135,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// Every failpoint.
-    pub const ALL: [Failpoint; 58] = [
+    pub const ALL: &[Failpoint] = &[
         Failpoint::SkipFsync,
         Failpoint::SkipDirSync,
         Failpoint::ForgetVote,
@@ -286,7 +286,7 @@ mod switch {
 
     static CHOSEN: LazyLock<Option<Failpoint>> = LazyLock::new(|| {
         let name = env::var_os(VARIABLE)?;
-        let failpoint = Failpoint::ALL.into_iter().find(|it| name == it.name());
+        let failpoint = Failpoint::ALL.iter().copied().find(|it| name == it.name());
         Some(failpoint.unwrap_or_else(|| {
             eprintln!("{VARIABLE}={}: there is no such failpoint", name.display());
             process::exit(2)

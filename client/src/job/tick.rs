@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn the_latest_ticks_are_remembered_and_older_ones_are_refused() {
-        let run = |ticks: Ticks, tick| ticks.followed_by(tick * 10, true);
+        let run = |ticks: Ticks, tick: i64| ticks.followed_by(tick * 10, true);
         let ticks = (1..100).fold(Ticks::first(0), run);
         assert_eq!((ticks.earlier.len(), ticks.failed.len()), (63, 63));
         let used = |tick| ticks.used_earlier(tick, false).ok();
