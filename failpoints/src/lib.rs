@@ -81,6 +81,12 @@ pub enum Failpoint {
     LeadWithStalledDisk,
     /// A leader with a slow disk hands over to a member whose disk is just as slow.
     HandOverToSlowDisk,
+    /// A follower that has seen the leader's process end campaigns without a majority that has seen it too.
+    CampaignAlone,
+    /// Every follower that has seen the leader's process end campaigns, not only the one with the longest log.
+    CampaignTogether,
+    /// A new leader adds no time to leases, although the old one may still renew them.
+    SkipLeaseGrace,
     /// A member that runs on an older copy of its data takes part as if it had only been down.
     AcceptOlderCopy,
     /// The time in which a member was frozen counts for its leases.
@@ -169,6 +175,9 @@ impl Failpoint {
         Failpoint::ForwardLost,
         Failpoint::LeadWithStalledDisk,
         Failpoint::HandOverToSlowDisk,
+        Failpoint::CampaignAlone,
+        Failpoint::CampaignTogether,
+        Failpoint::SkipLeaseGrace,
         Failpoint::AcceptOlderCopy,
         Failpoint::CountFrozenTime,
         Failpoint::ResumeFromCreated,
@@ -232,6 +241,9 @@ impl Failpoint {
             Failpoint::ForwardLost => "forward_lost",
             Failpoint::LeadWithStalledDisk => "lead_with_stalled_disk",
             Failpoint::HandOverToSlowDisk => "hand_over_to_slow_disk",
+            Failpoint::CampaignAlone => "campaign_alone",
+            Failpoint::CampaignTogether => "campaign_together",
+            Failpoint::SkipLeaseGrace => "skip_lease_grace",
             Failpoint::AcceptOlderCopy => "accept_older_copy",
             Failpoint::CountFrozenTime => "count_frozen_time",
             Failpoint::ResumeFromCreated => "resume_from_created",

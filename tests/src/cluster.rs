@@ -25,16 +25,33 @@ pub struct Cluster {
     network: Network,
 }
 
+/// How members reach each other.
+enum Route {
+    Relayed,
+    Direct,
+}
+
 impl Cluster {
     /// Starts a new cluster and waits until every member answers a linearizable read. Returns `None` if etcd is not
     /// installed.
     pub async fn start(kind: Kind, members: usize, arguments: &[&str]) -> Option<Cluster> {
-        let mut cluster = Cluster::prepare(kind, members, arguments).await?;
-        for member in 0..members {
-            cluster.member(member).launch();
+        let cluster = Cluster::prepare(kind, members, arguments).await?;
+        Some(cluster.launch().await)
+    }
+
+    /// Like [`start`](Self::start), but the members bypass the relays, which accept connections for a dead member too.
+    /// [`network`](Self::network) has no effect.
+    pub async fn start_direct(kind: Kind, members: usize, arguments: &[&str]) -> Option<Cluster> {
+        let cluster = Cluster::configure(kind, members, 0, Route::Direct, arguments).await?;
+        Some(cluster.launch().await)
+    }
+
+    async fn launch(mut self) -> Cluster {
+        for member in &mut self.members {
+            member.launch();
         }
-        cluster.ready().await;
-        Some(cluster)
+        self.ready().await;
+        self
     }
 
     /// Prepares a cluster without starting its members.
@@ -50,12 +67,26 @@ impl Cluster {
         spares: usize,
         arguments: &[&str],
     ) -> Option<Cluster> {
+        Cluster::configure(kind, founders, spares, Route::Relayed, arguments).await
+    }
+
+    async fn configure(
+        kind: Kind,
+        founders: usize,
+        spares: usize,
+        route: Route,
+        arguments: &[&str],
+    ) -> Option<Cluster> {
         build(kind).await;
         let members = founders + spares;
         let relays = Network::addresses(members);
         let peers: Vec<SocketAddr> = (0..members).map(|_| free_address()).collect();
+        let advertised = match route {
+            Route::Relayed => &relays,
+            Route::Direct => &peers,
+        };
         let listed: Vec<String> = (0..members)
-            .map(|member| format!("{}=http://{}", name(member), relays[member]))
+            .map(|member| format!("{}=http://{}", name(member), advertised[member]))
             .collect();
         let server = |member: usize| {
             let known = founders.max(member + 1);
@@ -64,7 +95,7 @@ impl Cluster {
             if member >= founders {
                 all.extend(["--initial-cluster-state", "existing"].map(str::to_owned));
             }
-            let url = format!("http://{}", relays[member]);
+            let url = format!("http://{}", advertised[member]);
             Server::member(kind, &name(member), peers[member], &url, &all)
         };
         let servers: Option<Vec<Server>> = (0..members).map(server).collect();

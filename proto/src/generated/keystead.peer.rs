@@ -192,6 +192,19 @@ pub struct Pong {
     pub durable: ::core::option::Option<Durable>,
     #[prost(message, optional, tag = "3")]
     pub disks: ::core::option::Option<Disks>,
+    /// Set while the sender holds that its leader's process has ended.
+    #[prost(message, optional, tag = "4")]
+    pub leader_loss: ::core::option::Option<LeaderLoss>,
+}
+/// A voter's report that its leader has closed all connections and refuses new ones.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaderLoss {
+    /// The vote of that leader.
+    #[prost(message, optional, tag = "1")]
+    pub leader: ::core::option::Option<Vote>,
+    /// The voter's last log id at that time.
+    #[prost(message, optional, tag = "2")]
+    pub last: ::core::option::Option<LogId>,
 }
 /// How fast a member's disks are.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -22,7 +22,7 @@ use super::metrics::LeaseMetrics;
 pub struct Lessor {
     clock: Arc<dyn Clock>,
     /// The time that a new leader adds to each lease, because clients could not renew while there
-    /// was no leader.
+    /// was no leader, and because the old leader may answer renewals for that long after the election.
     grace: Duration,
     /// The term in which this member leads; 0 while it does not, or while the lessor is paused.
     leading: AtomicU64,
@@ -69,7 +69,10 @@ impl Lessor {
     ) -> Self {
         Lessor {
             clock,
-            grace,
+            grace: match failpoint!(SkipLeaseGrace) {
+                true => Duration::ZERO,
+                false => grace,
+            },
             leading: AtomicU64::new(0),
             elected: AtomicU64::new(0),
             paused: AtomicBool::new(false),

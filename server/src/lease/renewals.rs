@@ -12,6 +12,8 @@ use crate::cluster::leader_request;
 /// How long to wait before the next attempt when there is no leader, or when the leader or this
 /// member has yet to apply a change of the lease.
 const LEADER_INTERVAL: Duration = Duration::from_millis(100);
+/// The shortest pause of a renewal. Pauses grow up to [`LEADER_INTERVAL`], because a failover may take only milliseconds.
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
 
 /// Asks the leader about leases. If this member leads, it asks the member's own lessor.
 #[derive(Clone)]
@@ -60,8 +62,9 @@ impl Renewals {
             if waited >= self.limit {
                 return Err(Refusal::NoLeader);
             }
-            tokio::time::sleep(LEADER_INTERVAL).await;
-            waited += LEADER_INTERVAL;
+            let pause = (waited / 2).clamp(FIRST_PAUSE, LEADER_INTERVAL);
+            tokio::time::sleep(pause).await;
+            waited += pause;
         }
     }
 

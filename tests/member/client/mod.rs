@@ -9,6 +9,7 @@ mod cache;
 mod deadline;
 mod election;
 mod endpoints;
+mod failover;
 mod faults;
 mod go;
 mod grpc_proxy;

@@ -71,6 +71,12 @@ coverage! {
     disks_stalled,
     /// Leaders that were replaced while their disks hung or were very slow.
     sick_leaders_replaced,
+    /// Leaders that were replaced at once after their processes died.
+    dead_leaders_replaced,
+    /// Leaders that were replaced after the election timeout, because their hosts fell silent.
+    silent_leaders_replaced,
+    /// Leaders that were replaced at once while they ran and renewed a lease.
+    rejected_leaders_replaced,
     /// Clusters that served under one leader while all their disks were slow.
     all_disks_slow,
     /// Members that stopped because they ran on an older copy of their data.

@@ -72,7 +72,7 @@ impl Faults {
             return;
         }
         self.next_at = now + self.random.u64(50..700);
-        match self.random.u8(..153) {
+        match self.random.u8(..161) {
             0..18 => self.crash_one(sim, now),
             18..21 => self.crash_all(sim, now),
             21..41 => {
@@ -93,6 +93,7 @@ impl Faults {
             115..121 => self.defragment(),
             121..126 => self.crash_leader_and_next_voter(sim, now),
             126..131 => self.stall_disk(now),
+            131..139 => self.reject_leader(sim, now),
             _ => self.wants_other_members = self.plan.changes_members,
         }
     }
@@ -171,6 +172,15 @@ impl Faults {
             let down = self.random.u64(0..2_000);
             crash(&self.world, sim, leader, false, Some(now + down));
             self.crash_after_vote = Some(votes(&self.world));
+        }
+    }
+
+    /// Lets the leader look dead to the others while it runs and has clients.
+    fn reject_leader(&mut self, sim: &Sim<'_>, now: u64) {
+        let leader = self.world.lock().leader();
+        if let Some(leader) = leader {
+            let (hosts, until) = (self.running(), now + self.random.u64(20..2_000));
+            self.network.reject(sim, leader, &hosts, until);
         }
     }
 
@@ -401,7 +411,7 @@ pub fn clear_alarms(world: &World) {
     }
 }
 
-/// Kills a member's process. With `cuts_power`, its disk also loses unsynced data.
+/// Kills a member's process. With `cuts_power`, its disk also loses unsynced data, and its host answers no dial.
 pub fn crash(
     world: &World,
     sim: &mut Sim<'_>,
@@ -422,5 +432,8 @@ pub fn crash(
     if cuts_power {
         let disk = world.lock().hosts[at].disk.clone();
         world.lock().coverage.sectors_lost += disk.cut_power();
+    } else {
+        world.lock().hosts[at].is_idle = true;
+        sim.bounce(Plan::host(at));
     }
 }

@@ -95,6 +95,22 @@ pub struct Leases {
     ended: BTreeMap<i64, (u64, usize)>,
 }
 
+impl Leases {
+    /// An id that no lease has yet.
+    pub fn new_id(&mut self) -> i64 {
+        self.granted += 1;
+        self.granted
+    }
+
+    pub fn is_granted(&self, id: i64) -> bool {
+        self.renewed.contains_key(&id)
+    }
+
+    pub fn has_ended(&self, id: i64) -> bool {
+        self.ended.contains_key(&id)
+    }
+}
+
 impl Facts {
     /// Records the leases that an entry of `term` revokes.
     pub fn check_leases(&mut self, term: u64, changes: &[LeaseChange]) {
@@ -156,22 +172,10 @@ pub async fn run_client(world: World, at: usize, consensus: Consensus, renewals:
     let seed = world.lock().plan.seed;
     let mut random = fastrand::Rng::with_seed(seed ^ 0x1ea5e ^ ((at as u64) << 40) ^ starts);
     while !world.lock().load_stopped {
-        let (id, sent) = {
-            let mut facts = world.lock();
-            facts.leases.granted += 1;
-            (facts.leases.granted, facts.now_ms)
-        };
-        let ttl = random.i64(1..=MAX_TTL_SECS);
-        let request = LeaseGrantRequest { id, ttl };
-        let granted = consensus.propose_one(record(RecordKind::LeaseGrant, &request));
-        let Ok(Reply::LeaseGrant(_)) = granted.await else {
+        let id = world.lock().leases.new_id();
+        if !grant(&world, id, random.i64(1..=MAX_TTL_SECS), &consensus).await {
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
-        };
-        {
-            let mut facts = world.lock();
-            facts.coverage.leases_granted += 1;
-            facts.record_renewal(id, sent, ttl);
         }
         let key = format!("leased{}", random.u8(..4));
         write_leased(&world, at, &consensus, key.as_bytes(), (20, id)).await;
@@ -184,6 +188,29 @@ pub async fn run_client(world: World, at: usize, consensus: Consensus, renewals:
         // The lease expires.
         tokio::time::sleep(Duration::from_millis(random.u64(100..2_000))).await;
     }
+}
+
+/// Grants a lease and renews it until it has ended.
+pub async fn hold(world: &World, id: i64, consensus: &Consensus, renewals: &Renewals) {
+    let mut exists = grant(world, id, 1, consensus).await;
+    while exists {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        exists = renew(world, id, renewals).await;
+    }
+}
+
+/// Grants a lease. Returns whether that was acknowledged.
+async fn grant(world: &World, id: i64, ttl: i64, consensus: &Consensus) -> bool {
+    let sent = world.lock().now_ms;
+    let request = LeaseGrantRequest { id, ttl };
+    let granted = consensus.propose_one(record(RecordKind::LeaseGrant, &request));
+    let Ok(Reply::LeaseGrant(_)) = granted.await else {
+        return false;
+    };
+    let mut facts = world.lock();
+    facts.coverage.leases_granted += 1;
+    facts.record_renewal(id, sent, ttl);
+    true
 }
 
 /// Renews a lease. Returns false if it does not exist any more.

@@ -1,5 +1,5 @@
 //! Faults of single TCP connections: late messages, connections that break within a message, connections that fall silent in one
-//! direction, tiny reads, and stalls of all connections that one host dials to another.
+//! direction, tiny reads, rejected connections, and stalls of all connections that one host dials to another.
 //!
 //! TCP never duplicates or reorders data on a connection, so neither does this module. A lost packet delays everything after it.
 //! Messages can overtake each other only on different connections, and members use several. If a member itself sends a write
@@ -26,15 +26,18 @@ pub enum LinkFault {
     SmallReads,
     /// The connections that the first host dials carry nothing. Those that the second one dials work.
     Stalled,
+    /// A firewall resets connections at their next message, and refuses new ones.
+    Rejected,
 }
 
 impl LinkFault {
-    pub const ALL: [LinkFault; 5] = [
+    pub const ALL: [LinkFault; 6] = [
         LinkFault::Late,
         LinkFault::Cut,
         LinkFault::Silent,
         LinkFault::SmallReads,
         LinkFault::Stalled,
+        LinkFault::Rejected,
     ];
 }
 
@@ -104,6 +107,7 @@ impl NetworkFaults for LinkFaults {
                     (|it| &mut it.connections_silent, Fate::Swallowed)
                 }
                 LinkFault::Stalled => (|it| &mut it.connections_stalled, Fate::Swallowed),
+                LinkFault::Rejected => (|it| &mut it.connections_cut, Fate::Cut(0)),
                 _ => continue,
             };
             let mut facts = self.world.lock();
@@ -112,6 +116,10 @@ impl NetworkFaults for LinkFaults {
             return fate;
         }
         Fate::Sent
+    }
+
+    fn refuses(&self, ends: Endpoints) -> bool {
+        self.between(ends).contains(&LinkFault::Rejected)
     }
 
     fn piece(&self, ends: Endpoints) -> usize {

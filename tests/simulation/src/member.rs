@@ -23,6 +23,9 @@ const READERS: u64 = 3;
 
 /// Runs the member on a host until the host crashes.
 pub async fn run(world: World, at: usize) -> turmoil::Result {
+    if world.lock().hosts[at].is_idle {
+        return std::future::pending().await;
+    }
     let inspector = Inspector::default();
     let (config, environment) = {
         let mut facts = world.lock();
@@ -64,9 +67,10 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
             tokio::task::spawn_local(lease::reap(lessor.clone(), revocations));
             let timeout = Duration::from_secs(5) + 2 * election;
             let renewals = Renewals::new(consensus.clone(), lessor, election, timeout);
-            let lease_client = leases::run_client(world.clone(), at, consensus.clone(), renewals);
+            let lease_client =
+                leases::run_client(world.clone(), at, consensus.clone(), renewals.clone());
             tokio::task::spawn_local(lease_client);
-            run_commands(world, at, consensus, reader).await;
+            run_commands(world, at, consensus, reader, renewals).await;
         }
         Err(error) => start_failed(&world, at, &error.to_string()),
     }
@@ -86,7 +90,13 @@ fn start_failed(world: &World, at: usize, error: &str) {
     }
 }
 
-async fn run_commands(world: World, at: usize, consensus: Consensus, reader: Reader) {
+async fn run_commands(
+    world: World,
+    at: usize,
+    consensus: Consensus,
+    reader: Reader,
+    renewals: Renewals,
+) {
     let commands = world.lock().hosts[at].commands.clone();
     loop {
         let next = commands.pending.lock().pop_front();
@@ -98,6 +108,7 @@ async fn run_commands(world: World, at: usize, consensus: Consensus, reader: Rea
                     at,
                     consensus,
                     reader,
+                    renewals.clone(),
                     command,
                 ));
             }
@@ -111,6 +122,7 @@ async fn run_command(
     at: usize,
     consensus: Consensus,
     reader: Reader,
+    renewals: Renewals,
     command: Command,
 ) {
     let was_leader = consensus.status().is_leader;
@@ -123,6 +135,10 @@ async fn run_command(
             {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
+            Ok(())
+        }
+        Command::HoldLease(id) => {
+            leases::hold(&world, *id, &consensus, &renewals).await;
             Ok(())
         }
         Command::Defragment => consensus.defragment().await.map_err(|_| Refusal::Stopped),
@@ -146,7 +162,7 @@ async fn run_command(
             Command::ChangeMembers(change) => facts.members_changed(&change),
             Command::Write => facts.hosts[at].final_write_done = true,
             Command::Defragment => facts.coverage.defragmentations += 1,
-            Command::ClearAlarms => {}
+            Command::ClearAlarms | Command::HoldLease(_) => {}
             Command::Stop => {
                 facts.coverage.clean_stops += 1;
                 facts.hosts[at].stopped = true;

@@ -167,6 +167,17 @@ impl Network {
             .start(LinkFault::Stalled, between, u64::MAX);
     }
 
+    /// Resets and refuses the connections between `at` and each of `others`.
+    pub fn reject(&mut self, sim: &Sim<'_>, at: usize, others: &[usize], until: u64) {
+        self.world.lock().note(|| {
+            format!("connections between m{at} and {others:?} are rejected until {until}")
+        });
+        for other in others {
+            let between = (sim.lookup(Plan::host(at)), sim.lookup(Plan::host(*other)));
+            self.link_faults.start(LinkFault::Rejected, between, until);
+        }
+    }
+
     /// Starts a connection fault between two hosts.
     pub fn disturb(
         &mut self,

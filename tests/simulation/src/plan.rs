@@ -130,9 +130,14 @@ impl Plan {
         }
     }
 
+    /// The election timeout.
+    pub fn election_ms(&self) -> u64 {
+        self.election.as_millis() as u64
+    }
+
     /// The time after which the members have noticed a fault of the network.
     pub fn settling_ms(&self) -> u64 {
-        3 * self.election.as_millis() as u64
+        3 * self.election_ms()
     }
 
     /// The time in which the cluster must recover after all faults have ended.

@@ -1,5 +1,5 @@
-//! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must serve beside a sick member, and
-//! under a fault that lasts.
+//! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must replace a lost leader, and
+//! serve beside a sick member and under a fault that lasts.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::leases::SimulatedClock;
 use crate::log_capture;
 use crate::member;
 use crate::plan::Plan;
-use crate::sick_member::SickMember;
+use crate::scenario::Scenario;
 use crate::world::{Command, Facts, Host, World};
 
 /// The interval between two checks of the members' status.
@@ -65,12 +65,15 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
     world.lock().load_stopped = true;
     recover(&world, &mut sim, dirs.path());
     if has_no_violation(&world) {
-        let sick_member = SickMember {
+        let mut scenario = Scenario {
             world: &world,
             sim: &mut sim,
             step: &|sim| step(&world, sim, dirs.path()),
         };
-        sick_member.check();
+        scenario
+            .calm_down()
+            .and_then(|()| scenario.check_lost_leader(&mut faults.network))
+            .and_then(|()| scenario.check_sick_member());
         recover(&world, &mut sim, dirs.path());
     }
     if has_no_violation(&world) {
@@ -287,7 +290,7 @@ fn restart_due(world: &World, sim: &mut Sim<'_>, now: u64) {
         let due =
             hosts.filter(|(_, host)| !host.removed && host.restart_at.is_some_and(|at| at <= now));
         due.map(|(at, host)| {
-            host.restart_at = None;
+            (host.restart_at, host.is_idle) = (None, false);
             at
         })
         .collect()

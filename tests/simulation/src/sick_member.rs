@@ -11,36 +11,24 @@ use std::path::Path;
 use std::{fs, io, mem};
 
 use keystead_raft::Disk::Log;
-use turmoil::Sim;
 
 use crate::disk::HEALTHY_SYNC_MS;
-use crate::faults::{ALARM_CHECK_MS, clear_alarms, crash};
-use crate::world::{Command, Facts, World};
+use crate::faults::crash;
+use crate::scenario::{SERVICE_MS, Scenario};
+use crate::world::Facts;
 
-/// After this time, members have forgotten the slow syncs of earlier faults, and earlier commands have ended.
-const CALM_MS: u64 = 10_500;
 const HANGING_SYNC_MS: RangeInclusive<u64> = 3_600_000..=3_600_000;
 const SLOW_SYNC_MS: RangeInclusive<u64> = 1_200..=1_500;
 /// From the first write that meets the sick disk to the election of another leader.
 const HAND_OVER_MS: u64 = 2_000;
-/// The time for a write and a read, even on slow disks.
-const SERVICE_MS: u64 = 20_000;
 /// The time in which a member flushes an entry and tells the others.
 const REPORT_MS: u64 = 1_500;
 /// The time in which a member on an older copy must stop.
 const STOP_MS: u64 = 3_000;
 
-/// Runs one case. Every step returns `None` once a rule is violated.
-pub struct SickMember<'a, 'b> {
-    pub world: &'a World,
-    pub sim: &'a mut Sim<'b>,
-    /// Advances the run by one millisecond.
-    pub step: &'a dyn Fn(&mut Sim<'b>),
-}
-
-impl SickMember<'_, '_> {
+impl Scenario<'_, '_> {
     /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet to recover.
-    pub fn check(mut self) -> Option<()> {
+    pub fn check_sick_member(&mut self) -> Option<()> {
         let seed = self.world.lock().plan.seed;
         match seed % 4 {
             0 => self.sick_leader(HANGING_SYNC_MS),
@@ -51,7 +39,7 @@ impl SickMember<'_, '_> {
     }
 
     fn sick_leader(&mut self, sync_ms: RangeInclusive<u64>) -> Option<()> {
-        let sick = self.calm_leader()?;
+        let sick = self.leader()?;
         let healthy = self.others(sick);
         self.set_sync_ms(&[sick], sync_ms);
         self.write_through(&healthy);
@@ -69,7 +57,7 @@ impl SickMember<'_, '_> {
     }
 
     fn all_slow(&mut self) -> Option<()> {
-        let leader = self.calm_leader()?;
+        let leader = self.leader()?;
         let term = |facts: &Facts| facts.member(leader).map(|(it, _)| it.status().term);
         let (members, before) = {
             let facts = self.world.lock();
@@ -90,7 +78,7 @@ impl SickMember<'_, '_> {
     }
 
     fn older_copy(&mut self, nth: usize) -> Option<()> {
-        self.calm_leader()?;
+        self.leader()?;
         let members = self.world.lock().members();
         let at = members[nth % members.len()];
         crash(self.world, self.sim, at, false, Some(0));
@@ -130,64 +118,11 @@ impl SickMember<'_, '_> {
         Some(())
     }
 
-    fn calm_leader(&mut self) -> Option<usize> {
-        self.wait(CALM_MS)?;
-        self.require("a member leads", SERVICE_MS, |it| it.leader().is_some())?;
-        self.world.lock().leader()
-    }
-
-    /// The running members but `at`.
-    fn others(&self, at: usize) -> Vec<usize> {
-        let mut up = self.world.lock().up();
-        up.retain(|other| *other != at);
-        up
-    }
-
     fn set_sync_ms(&self, hosts: &[usize], sync_ms: RangeInclusive<u64>) {
         let mut facts = self.world.lock();
         facts.note(|| format!("syncs of {hosts:?} take {sync_ms:?} ms"));
         for at in hosts {
             facts.hosts[*at].disk.set_sync_ms(sync_ms.clone());
-        }
-    }
-
-    fn write_through(&self, hosts: &[usize]) {
-        let mut facts = self.world.lock();
-        for at in hosts {
-            facts.hosts[*at].final_write_done = false;
-            facts.send(*at, Command::Write);
-        }
-    }
-
-    fn require_writes(&mut self, hosts: &[usize]) -> Option<()> {
-        self.require("the healthy members serve", SERVICE_MS, |facts| {
-            hosts.iter().all(|at| facts.hosts[*at].final_write_done)
-        })
-    }
-
-    fn wait(&mut self, duration_ms: u64) -> Option<()> {
-        let until = self.world.lock().now_ms + duration_ms;
-        self.require("time passes", duration_ms, |facts| facts.now_ms >= until)
-    }
-
-    /// Runs until `holds`. It is a violation if that takes longer than `limit_ms`.
-    fn require(&mut self, what: &str, limit_ms: u64, holds: impl Fn(&Facts) -> bool) -> Option<()> {
-        let deadline = self.world.lock().now_ms + limit_ms;
-        loop {
-            (self.step)(self.sim);
-            if self.world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
-                clear_alarms(self.world);
-            }
-            let mut facts = self.world.lock();
-            if facts.now_ms > deadline {
-                facts.violated(format!("this is not so after {limit_ms} ms: {what}"));
-            }
-            if !facts.violations.is_empty() {
-                return None;
-            }
-            if holds(&facts) {
-                return Some(());
-            }
         }
     }
 }

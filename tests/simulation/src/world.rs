@@ -51,6 +51,8 @@ pub struct Host {
     pub starts: u64,
     /// When the member starts again, if it does.
     pub restart_at: Option<u64>,
+    /// The host runs without its member, and so refuses connections.
+    pub is_idle: bool,
     /// The member was removed from the cluster and does not return.
     pub removed: bool,
     /// The member was started on an older copy of its data, and has yet to stop because of that.
@@ -89,6 +91,8 @@ pub enum Command {
     ChangeMembers(MemberChange),
     /// Repeat a write and a linearizable read until both are answered.
     Write,
+    /// Grant the lease with this id, and renew it as often as possible until it has ended.
+    HoldLease(i64),
     /// Stop cleanly, as after SIGTERM.
     Stop,
     Defragment,
@@ -113,6 +117,7 @@ impl Host {
             durable: Durable::default(),
             starts: 0,
             restart_at: None,
+            is_idle: false,
             removed: false,
             has_older_copy: false,
             commands: Arc::default(),

@@ -223,7 +223,8 @@ impl Consensus {
         is_there.then_some(leader)
     }
 
-    /// Whether this member leads and no other can. It relies on the time of the quorum's last acknowledgement.
+    /// Whether this member leads, and a quorum has acknowledged that within the last election timeout. Another member may have
+    /// been elected since; only a read barrier excludes that.
     pub fn leads(&self) -> bool {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -175,7 +175,10 @@ impl MemberState {
         }
     }
 
-    /// Whether this member leads and no other can: a quorum acknowledged its leadership less than an election `timeout` ago.
+    /// Whether this member leads, and a quorum acknowledged that less than an election `timeout` ago.
+    ///
+    /// A transfer or a failover may have elected another leader since. Renewals are safe all the same: that leader was elected
+    /// after the acknowledgement, and adds `timeout` to every lease.
     pub(crate) fn leads(&self, metrics: &RaftMetrics<TypeConfig>, timeout: Duration) -> bool {
         let acknowledged = metrics.last_quorum_acked.map(|at| at.elapsed());
         self.is_leader(metrics.state, metrics.current_term)

@@ -54,8 +54,25 @@ pub(crate) async fn directly(
     Err(failed)
 }
 
+/// Whether every peer URL of `target` refuses connections. Sends no handshake, which would displace a connection in use.
+pub(crate) async fn is_refused(shared: &Shared, target: u64) -> bool {
+    let urls = shared.member_state.addresses.of(target);
+    for url in &urls {
+        let dialled = dial::connect(url, shared.tls.as_ref()).await;
+        if !dialled.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+            return false;
+        }
+    }
+    !urls.is_empty()
+}
+
 async fn by_dial_back(shared: &Shared, target: u64, line: Line) -> Option<OpenConnection> {
-    let connection = shared.dial_backs.ask(target, shared.timing.dial).await?;
+    let connection = tokio::select! {
+        biased;
+        // The member may have died, and requests for it must not wait until its successor has long been elected.
+        () = shared.inbound.all_closed(target) => None,
+        connection = shared.dial_backs.ask(target, shared.timing.dial) => connection,
+    }?;
     let greeting = greet(shared, target, line, connection);
     let connection = timeout(shared.timing.dial, greeting).await.ok()?.ok()?;
     tracing::warn!(

@@ -38,6 +38,9 @@ pub trait NetworkFaults {
     /// Chooses what happens to the next write of `bytes` bytes (at least one).
     fn fate(&self, endpoints: Endpoints, bytes: usize) -> Fate;
 
+    /// Whether a new connection is refused.
+    fn refuses(&self, endpoints: Endpoints) -> bool;
+
     /// The largest number of bytes that the next read returns; at least one.
     fn piece(&self, endpoints: Endpoints) -> usize;
 }
@@ -69,9 +72,12 @@ pub(crate) struct FaultyConnection {
 
 impl FaultyConnection {
     /// # Errors
-    /// The stream is closed.
+    /// The stream is closed, or a fault refuses it.
     pub(crate) fn dialled(stream: TcpStream) -> io::Result<Self> {
         let endpoints = (stream.local_addr()?.ip(), stream.peer_addr()?.ip());
+        if with_faults(false, |faults| faults.refuses(endpoints)) {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
         Ok(Self::between(endpoints, stream))
     }
 

@@ -23,6 +23,7 @@ pub(crate) mod encryption;
 pub(crate) mod faulty_connection;
 pub(crate) mod frame;
 pub(crate) mod handshake;
+mod inbound;
 mod member_list;
 mod network;
 mod older_copy;
@@ -37,7 +38,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_proto::peer::{self, Ping, Pong, answer, ask};
+use keystead_proto::peer::{self, LeaderLoss, Ping, Pong, answer, ask};
 use keystead_state::Reader;
 use keystead_storage::data_dir::Identity;
 use parking_lot::Mutex;
@@ -57,6 +58,7 @@ use crate::task::boxed;
 use agreement::Agreement;
 use connection::PeerConnection;
 use dial_back::DialBacks;
+use inbound::Inbound;
 use older_copy::Witness;
 
 /// How long a peer may take to answer on the log's connection: its disk may be slow.
@@ -81,6 +83,9 @@ pub(crate) struct Shared {
     pub(crate) agreement: Agreement,
     pub(crate) dial_backs: DialBacks,
     pub(crate) witness: Witness,
+    pub(crate) inbound: Inbound,
+    /// What this member reports in its answers to pings; see `leading/failover.rs`.
+    pub(crate) leader_loss: Mutex<Option<LeaderLoss>>,
 }
 
 impl Shared {
@@ -104,6 +109,8 @@ impl Shared {
             observer,
             agreement: Agreement::new(config.identity.member_id, reader),
             dial_backs: DialBacks::new(),
+            inbound: Inbound::default(),
+            leader_loss: Mutex::default(),
         }
     }
 }

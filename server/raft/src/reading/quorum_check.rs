@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use keystead_storage::{Position, position_after};
 use openraft::{RaftState, ServerState};
 
+use crate::types::member_info::is_quorum;
 use crate::types::type_config::{TypeConfig, Vote};
 
 /// What the leader knows at the time of a check.
@@ -44,10 +45,7 @@ impl LeaderVote {
 
     /// Whether the members in `confirming` form a quorum.
     pub(crate) fn is_confirmed_by(&self, confirming: &[u64]) -> bool {
-        self.voters.iter().all(|voters| {
-            let votes = voters.iter().filter(|voter| confirming.contains(voter));
-            2 * votes.count() > voters.len()
-        })
+        is_quorum(&self.voters, confirming)
     }
 }
 

@@ -63,6 +63,7 @@ mod tests {
 
     const TAKEN: answer::What = answer::What::Taken(Nothing {});
     const PING: answer::What = answer::What::Ping(Pong {
+        leader_loss: None,
         connected: Vec::new(),
         durable: None,
         disks: None,

@@ -36,6 +36,7 @@ pub(super) async fn answer_all(
     answers: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
     let (from, format) = (hello.from, Format::numbered(hello.newest_format));
+    let _open = server.shared.inbound.open(from);
     let mut is_first = true;
     let room = Arc::new(Semaphore::new(MAX_CALLS));
     let mut asked = JoinSet::new();
@@ -149,6 +150,7 @@ impl PeerServer {
             connected: self.peers.connected(),
             durable: Some(self.shared.witness.durable(flushed)),
             disks: Some(self.context.disks.report(ping)),
+            leader_loss: *self.shared.leader_loss.lock(),
         }
     }
 

@@ -197,7 +197,7 @@ async fn connection(
     let serving = async {
         match hello.line() {
             Line::Calls => calls::answer_all(server, &hello, frames, answers).await,
-            Line::Log => log::receive(server, frames, answers).await,
+            Line::Log => log::receive(server, hello.from, frames, answers).await,
             Line::Snapshot => snapshot::receive(&server, &metrics, frames, answers).await,
             Line::Hash => hash::answer_all(&server, frames, answers).await,
             _ => Ok(()),

@@ -25,6 +25,7 @@ use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::disks::Disks;
 use crate::flushing::purge;
+use crate::leading::failover::Failover;
 use crate::leading::heartbeats;
 use crate::leading::leadership::{self, Leadership};
 use crate::leading::placement::LeaderPlacement;
@@ -195,6 +196,7 @@ impl Core {
         ));
         let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
         spawn(step_down.run(leading.clone()));
+        spawn(Failover::new(raft.clone(), peers.clone(), &self.config).run(leading.clone()));
         spawn(LeaderPlacement::new(raft.clone(), peers.clone(), &self.config).run());
         let watching = spawn(self.disks.clone().watch());
         let comparison = DiskComparison::new(raft.clone(), peers.clone(), self.disks, &self.config);

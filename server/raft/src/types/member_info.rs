@@ -60,3 +60,11 @@ pub(crate) fn published_members(membership: &Membership, reader: &Reader) -> Vec
     }
     members
 }
+
+/// Whether `members` contain a majority of each set of voters. There are two sets during a membership change.
+pub(crate) fn is_quorum(voters: &[BTreeSet<u64>], members: &[u64]) -> bool {
+    voters.iter().all(|voters| {
+        let votes = voters.iter().filter(|voter| members.contains(voter));
+        2 * votes.count() > voters.len()
+    })
+}

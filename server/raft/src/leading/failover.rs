@@ -1,0 +1,203 @@
+//! Elects a new leader without the election timeout, once a majority has seen the leader's process end.
+//!
+//! 1. A voter has seen that if the leader has closed all its connections and its peer URLs refuse new ones. Silence never counts.
+//! 2. It reports the loss, with the end of its log, in its answers to pings. It stops when the leader connects again.
+//! 3. It pings the other voters. If those that report the same loss are a quorum, the one with the longest log campaigns. They
+//!    all compare the same reports, so the vote is not split.
+//!
+//! Until step 3 nothing in openraft changes, so a minority disturbs no leader. If a step fails, the timeout elects as usual.
+//! Members of earlier releases report nothing, but they vote.
+//!
+//! The leader may still run, behind a firewall that rejects connections. That is as safe as a leadership transfer: writes and
+//! reads need a quorum, and leases outlast what the old leader may renew (`MemberState::leads`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::time::Duration;
+
+use futures::future::join_all;
+use keystead_proto::peer::{LeaderLoss, Ping};
+use openraft::RaftState;
+use openraft::raft::TransferLeaderRequest;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::config::Config;
+use crate::leading::leadership::{Leader, Leadership};
+use crate::peers::{Peers, Shared, connect, translate};
+use crate::raft_handle::Raft;
+use crate::types::member_info::is_quorum;
+use crate::types::type_config::{LogId, TypeConfig, Vote};
+
+/// The pause between two rounds of pings, and the first one between two dials.
+const PAUSE: Duration = Duration::from_millis(2);
+
+/// Watches the leader's connections while this member follows.
+pub(crate) struct Failover {
+    raft: Raft,
+    peers: Peers,
+    me: u64,
+    election_timeout: Duration,
+    /// How long a quorum waits for the reports of the remaining voters, one of which may have a longer log.
+    patience: Duration,
+}
+
+/// This member's state when it has lost its leader.
+struct Follower {
+    vote: Vote,
+    last: Option<LogId>,
+    voters: Vec<BTreeSet<u64>>,
+}
+
+/// The last log id of each voter that reports the loss.
+type Reports = BTreeMap<u64, Option<LogId>>;
+
+impl Failover {
+    pub(crate) fn new(raft: Raft, peers: Peers, config: &Config) -> Self {
+        Self {
+            raft,
+            peers,
+            me: config.identity.member_id,
+            election_timeout: config.election_timeout,
+            patience: config.election_timeout / 4,
+        }
+    }
+
+    /// Runs until the core ends.
+    pub(crate) async fn run(self, mut leading: watch::Receiver<Leadership>) {
+        loop {
+            let leader = leading.borrow().leader;
+            tokio::select! {
+                biased;
+                changed = leading.wait_for(|now| now.leader != leader) => if changed.is_err() { return },
+                () = self.watch(leader) => {}
+            }
+        }
+    }
+
+    /// Waits until the leader's connections close, and then tries to replace it.
+    async fn watch(&self, leader: Leader) {
+        let Leader::Other { id, .. } = leader else {
+            return pending().await;
+        };
+        let inbound = &self.peers.shared.inbound;
+        inbound.any_open(id).await;
+        inbound.all_closed(id).await;
+        tokio::select! {
+            biased;
+            () = inbound.any_open(id) => {}
+            () = sleep(self.election_timeout) => {}
+            () = self.replace(id) => {}
+        }
+    }
+
+    async fn replace(&self, leader: u64) {
+        // A process that ends may close its listener last.
+        let mut pause = PAUSE;
+        while !connect::is_refused(&self.peers.shared, leader).await {
+            sleep(pause).await;
+            pause *= 2;
+        }
+        let me = self.me;
+        let follower = move |state: &RaftState<TypeConfig>| Follower::of(state, me, leader);
+        let Ok(Some(follower)) = self.raft.with_raft_state(follower).await else {
+            return;
+        };
+        let leader_id = format!("{leader:016x}");
+        tracing::warn!(
+            leader = leader_id,
+            "the leader has closed its connections and refuses new ones"
+        );
+        let _report = Report::publish(&self.peers.shared, &follower);
+        if self.is_candidate(&follower, leader).await {
+            tracing::info!(
+                leader = leader_id,
+                "a majority has lost the leader; starting an election"
+            );
+            // Voters refuse other candidates for a while after a heartbeat, but not that of a transfer.
+            let transfer = TransferLeaderRequest::new(follower.vote, me, None);
+            // If openraft refuses, the timeout elects.
+            self.raft.handle_transfer_leader(transfer).await.ok();
+        }
+        // The others need the report until the vote changes.
+        pending().await
+    }
+
+    /// Waits until it is certain whether this member must campaign.
+    async fn is_candidate(&self, follower: &Follower, leader: u64) -> bool {
+        let began = Instant::now();
+        let voters = follower.voters.iter().flatten().copied();
+        let others: BTreeSet<u64> = voters
+            .filter(|id| ![self.me, leader].contains(id))
+            .collect();
+        loop {
+            let mut reports = self.ask(&others, follower.vote).await;
+            let is_complete = reports.len() == others.len() || began.elapsed() >= self.patience;
+            reports.insert(self.me, follower.last);
+            if best(&reports) != Some(self.me) && !failpoint!(CampaignTogether) {
+                return false;
+            }
+            let reporting: Vec<u64> = reports.into_keys().collect();
+            if is_complete && (is_quorum(&follower.voters, &reporting) || failpoint!(CampaignAlone))
+            {
+                return true;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// The reports of those `voters` that have lost the leader with this vote.
+    async fn ask(&self, voters: &BTreeSet<u64>, vote: Vote) -> Reports {
+        let answers = join_all(voters.iter().map(|voter| self.report_of(*voter))).await;
+        let losses = answers.into_iter().flatten();
+        losses
+            .filter(|(_, loss)| loss.leader == Some(translate::vote(&vote)))
+            .map(|(voter, loss)| (voter, loss.last.map(translate::parse_log_id)))
+            .collect()
+    }
+
+    async fn report_of(&self, voter: u64) -> Option<(u64, LeaderLoss)> {
+        let ping = self.peers.ping(voter, Ping::default());
+        let pong = timeout(self.patience, ping).await.ok()??;
+        Some((voter, pong.leader_loss?))
+    }
+}
+
+/// The voter with the longest log, for which all others can vote. The higher id breaks a tie.
+fn best(reports: &Reports) -> Option<u64> {
+    let best = reports.iter().max_by_key(|(id, last)| (**last, **id));
+    best.map(|(id, _)| *id)
+}
+
+impl Follower {
+    /// `None` unless `me` is a voter and follows `leader`.
+    fn of(state: &RaftState<TypeConfig>, me: u64, leader: u64) -> Option<Self> {
+        let vote = *state.vote_ref();
+        let membership = state.membership_state.effective().membership();
+        let follows = vote.committed && vote.leader_id.voted_for == leader;
+        (follows && membership.voter_ids().any(|voter| voter == me)).then(|| Self {
+            vote,
+            last: state.log_ids.last().copied(),
+            voters: membership.get_joint_config().clone(),
+        })
+    }
+}
+
+/// The loss is in this member's answers to pings until this is dropped.
+struct Report<'a>(&'a Shared);
+
+impl<'a> Report<'a> {
+    fn publish(shared: &'a Shared, follower: &Follower) -> Self {
+        *shared.leader_loss.lock() = Some(LeaderLoss {
+            leader: Some(translate::vote(&follower.vote)),
+            last: follower.last.as_ref().map(translate::log_id),
+        });
+        Self(shared)
+    }
+}
+
+impl Drop for Report<'_> {
+    fn drop(&mut self) {
+        *self.0.leader_loss.lock() = None;
+    }
+}

@@ -1,0 +1,122 @@
+//! Followers that lose their leader, and the rules for it. Each run has the first case, and one of the others:
+//!
+//! | case | rule |
+//! |---|---|
+//! | one follower after the other cannot connect with the leader | the term stays |
+//! | the leader's process dies | another member leads the next term, sooner than the election timeout allows |
+//! | the leader's host falls silent | the term stays for most of the election timeout, then another member leads |
+//! | a firewall rejects all connections of a leader that renews a lease | another member leads as soon, and the lease lasts |
+
+use crate::faults::crash;
+use crate::network::Network;
+use crate::plan::Plan;
+use crate::scenario::{SERVICE_MS, Scenario};
+use crate::world::{Command, Facts};
+
+impl Scenario<'_, '_> {
+    /// Runs the cases that the seed chooses. Afterwards all members run and are connected.
+    pub fn check_lost_leader(&mut self, network: &mut Network) -> Option<()> {
+        self.lone_followers(network)?;
+        let seed = self.world.lock().plan.seed;
+        match seed % 3 {
+            0 => self.dead_process(),
+            1 => self.silent_host(),
+            _ => self.rejected_leader(network),
+        }?;
+        self.wait(5 * self.election_ms())
+    }
+
+    fn lone_followers(&mut self, network: &mut Network) -> Option<()> {
+        let leader = self.leader()?;
+        let (term, election_ms) = (self.term(), self.election_ms());
+        for follower in self.others(leader).into_iter().take(2) {
+            // After a longer time, the leadership would move to a member that reaches all.
+            let until = self.world.lock().now_ms + election_ms / 2;
+            network.reject(self.sim, leader, &[follower], until);
+            // The write ends the connection for the log.
+            self.write_through(&[leader]);
+            self.wait(election_ms / 2)?;
+            network.heal(self.sim);
+            self.wait(2 * election_ms)?;
+            self.require("a healthy leader stays", 1, |it| highest_term(it) == term)?;
+        }
+        Some(())
+    }
+
+    fn dead_process(&mut self) -> Option<()> {
+        let leader = self.leader()?;
+        let (term, others) = (self.term(), self.others(leader));
+        crash(self.world, self.sim, leader, false, None);
+        self.require_failover(leader, term)?;
+        self.write_through(&others);
+        self.require_writes(&others)?;
+        self.world.lock().coverage.dead_leaders_replaced += 1;
+        self.restart(leader)
+    }
+
+    fn silent_host(&mut self) -> Option<()> {
+        let leader = self.leader()?;
+        let (term, others) = (self.term(), self.others(leader));
+        for other in &others {
+            self.sim.partition(Plan::host(leader), Plan::host(*other));
+        }
+        crash(self.world, self.sim, leader, true, None);
+        self.wait(self.election_ms() * 3 / 4)?;
+        self.require("silence takes the timeout", 1, |it| {
+            highest_term(it) == term
+        })?;
+        self.write_through(&others);
+        self.require_writes(&others)?;
+        for other in &others {
+            self.sim.repair(Plan::host(leader), Plan::host(*other));
+        }
+        self.world.lock().coverage.silent_leaders_replaced += 1;
+        self.restart(leader)
+    }
+
+    /// The rule for the lease is in `leases.rs`.
+    fn rejected_leader(&mut self, network: &mut Network) -> Option<()> {
+        let leader = self.leader()?;
+        let (term, others) = (self.term(), self.others(leader));
+        let lease = self.world.lock().leases.new_id();
+        self.world.lock().send(leader, Command::HoldLease(lease));
+        self.require("the lease is granted", SERVICE_MS, |it| {
+            it.leases.is_granted(lease)
+        })?;
+        network.reject(self.sim, leader, &others, u64::MAX);
+        self.write_through(&[leader]);
+        self.require_failover(leader, term)?;
+        self.require("the lease expires", SERVICE_MS, |it| {
+            it.leases.has_ended(lease)
+        })?;
+        network.heal(self.sim);
+        self.world.lock().coverage.rejected_leaders_replaced += 1;
+        self.require_writes(&[leader])
+    }
+
+    /// The timer starts no election within the timeout, and a split vote would take a further term.
+    fn require_failover(&mut self, old: usize, term: u64) -> Option<()> {
+        self.require("another member leads at once", self.election_ms(), |it| {
+            it.leader().is_some_and(|leader| leader != old) && highest_term(it) == term + 1
+        })
+    }
+
+    fn restart(&mut self, at: usize) -> Option<()> {
+        self.world.lock().hosts[at].restart_at = Some(0);
+        self.require("it starts", SERVICE_MS, |it| it.member(at).is_some())
+    }
+
+    fn term(&self) -> u64 {
+        highest_term(&self.world.lock())
+    }
+
+    fn election_ms(&self) -> u64 {
+        self.world.lock().plan.election_ms()
+    }
+}
+
+fn highest_term(facts: &Facts) -> u64 {
+    let members = facts.up().into_iter().filter_map(|at| facts.member(at));
+    let terms = members.map(|(consensus, _)| consensus.status().term);
+    terms.max().unwrap_or(0)
+}

@@ -1,0 +1,83 @@
+//! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs` and `sick_member.rs`.
+
+use turmoil::Sim;
+
+use crate::faults::{ALARM_CHECK_MS, clear_alarms};
+use crate::world::{Command, Facts, World};
+
+/// After this time, members have forgotten the slow syncs of earlier faults, and earlier commands have ended.
+const CALM_MS: u64 = 10_500;
+/// The time for a write and a read, even on slow disks.
+pub const SERVICE_MS: u64 = 20_000;
+
+/// Runs cases. Every step returns `None` once a rule is violated.
+pub struct Scenario<'a, 'b> {
+    pub world: &'a World,
+    pub sim: &'a mut Sim<'b>,
+    /// Advances the run by one millisecond.
+    pub step: &'a dyn Fn(&mut Sim<'b>),
+}
+
+impl Scenario<'_, '_> {
+    /// Waits until earlier faults have no more effect.
+    pub fn calm_down(&mut self) -> Option<()> {
+        self.wait(CALM_MS)
+    }
+
+    pub fn leader(&mut self) -> Option<usize> {
+        self.require("a member leads", SERVICE_MS, |it| it.leader().is_some())?;
+        self.world.lock().leader()
+    }
+
+    /// The running members but `at`.
+    pub fn others(&self, at: usize) -> Vec<usize> {
+        let mut up = self.world.lock().up();
+        up.retain(|other| *other != at);
+        up
+    }
+
+    pub fn write_through(&self, hosts: &[usize]) {
+        let mut facts = self.world.lock();
+        for at in hosts {
+            facts.hosts[*at].final_write_done = false;
+            facts.send(*at, Command::Write);
+        }
+    }
+
+    pub fn require_writes(&mut self, hosts: &[usize]) -> Option<()> {
+        self.require("the healthy members serve", SERVICE_MS, |facts| {
+            hosts.iter().all(|at| facts.hosts[*at].final_write_done)
+        })
+    }
+
+    pub fn wait(&mut self, duration_ms: u64) -> Option<()> {
+        let until = self.world.lock().now_ms + duration_ms;
+        self.require("time passes", duration_ms, |facts| facts.now_ms >= until)
+    }
+
+    /// Runs until `holds`. It is a violation if that takes longer than `limit_ms`.
+    pub fn require(
+        &mut self,
+        what: &str,
+        limit_ms: u64,
+        holds: impl Fn(&Facts) -> bool,
+    ) -> Option<()> {
+        let deadline = self.world.lock().now_ms + limit_ms;
+        loop {
+            (self.step)(self.sim);
+            if self.world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
+                clear_alarms(self.world);
+            }
+            let mut facts = self.world.lock();
+            if facts.now_ms > deadline {
+                facts.violated(format!("this is not so after {limit_ms} ms: {what}"));
+            }
+            if !facts.violations.is_empty() {
+                return None;
+            }
+            if holds(&facts) {
+                return Some(());
+            }
+        }
+    }
+}
