@@ -121,10 +121,9 @@ impl Once {
 }
 
 fn scheduled(text: &str) -> Result<SystemTime, &'static str> {
-    // A relative time would be another tick on each host.
-    let moment = moment::parse(text).ok().filter(|it| !it.is_relative);
-    let time = moment.map(|moment| moment.time.into());
-    time.ok_or("expected a time such as 2026-01-05T02:00:00Z")
+    moment::parse_universal(text).map(Into::into).ok_or(
+        "all hosts must name the same tick, so give its date and its zone, as in 2026-01-05T02:00:00Z",
+    )
 }
 
 fn period(text: &str) -> Result<Duration, &'static str> {

@@ -3,7 +3,7 @@
 mod fields;
 mod zones;
 
-use chrono::{DateTime, Local, TimeDelta, TimeZone, Utc};
+use chrono::{DateTime, FixedOffset, Local, TimeDelta, TimeZone, Utc};
 
 use crate::duration;
 use fields::Fields;
@@ -26,6 +26,15 @@ pub struct Moment {
 /// The text has none of these forms, or its date, its zone or daylight saving time makes it ambiguous.
 pub fn parse(text: &str) -> Result<Moment, String> {
     parse_at(text, &Local::now())
+}
+
+/// Like [`parse`], but only for a text that means the same time on every host and every day.
+pub fn parse_universal(text: &str) -> Option<DateTime<Utc>> {
+    // Whatever the text leaves out differs between these two.
+    let here = DateTime::UNIX_EPOCH;
+    let there = (here + TimeDelta::days(800)).with_timezone(&FixedOffset::east_opt(60)?);
+    let time = parse_at(text, &here).ok()?.time;
+    (parse_at(text, &there).ok()?.time == time).then_some(time)
 }
 
 fn parse_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Moment, String> {
@@ -123,6 +132,28 @@ mod tests {
         }
         let yesterday = parse_at("yesterday 12am", &now).expect("a time");
         assert_eq!(yesterday.time.to_string(), "2026-12-31 18:30:00 UTC");
+    }
+
+    #[test]
+    fn a_universal_time_has_its_whole_date_and_its_zone() {
+        for text in [
+            "2026-10-25T02:30:00+02:00",
+            "Sun Oct 25 02:30:00 CEST 2026",
+            "@1792888200",
+        ] {
+            let time = parse_universal(text).expect(text);
+            assert_eq!(time.to_string(), "2026-10-25 00:30:00 UTC", "{text}");
+        }
+        for text in [
+            "2026-10-25 02:30",
+            "2026-10-25",
+            "02:30Z",
+            "Oct 25 02:30 UTC",
+            "now",
+            "1h ago",
+        ] {
+            assert_eq!(parse_universal(text), None, "{text}");
+        }
     }
 
     #[test]
