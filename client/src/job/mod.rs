@@ -99,7 +99,7 @@ impl Job {
                     _ => return Ok(None),
                 }
             }
-            let run = JobRun::claim(&self.client, &self.name, self.every, None, revision).await?;
+            let run = self.claim(None, revision).await?;
             if run.is_some() {
                 return Ok(run);
             }
@@ -126,9 +126,7 @@ impl Job {
             match self.verdict(tick, last).await? {
                 Verdict::Used => return Ok(None),
                 Verdict::Free(ticks) => {
-                    let (client, ticks) = (&self.client, Some(ticks));
-                    let run =
-                        JobRun::claim(client, &self.name, self.every, ticks, revision).await?;
+                    let run = self.claim(Some(ticks), revision).await?;
                     if run.is_some() {
                         return Ok(run);
                     }
@@ -149,8 +147,25 @@ impl Job {
         if self.name.is_empty() {
             return Err(Error::invalid("a job needs a name"));
         }
-        let last = self.client.get(key(&self.name)).await?;
+        let last = self.client.get(key(&self.name)).await;
+        let last = last.map_err(|error| self.name_key(error))?;
         Ok(last.map_or((0, None), |kv| (kv.mod_revision, Record::read(&kv.value))))
+    }
+
+    /// Begins a run, if the job's key still has `revision`.
+    async fn claim(&self, ticks: Option<Ticks>, revision: i64) -> Result<Option<JobRun>> {
+        let run = JobRun::claim(&self.client, &self.name, self.every, ticks, revision).await;
+        run.map_err(|error| self.name_key(error))
+    }
+
+    /// Adds the job's key to a refusal, because the caller has not chosen that key and cannot know what to permit.
+    fn name_key(&self, mut error: Error) -> Error {
+        if error.kind == Kind::PermissionDenied {
+            let key = self.client.keys().key(key(&self.name));
+            let (refusal, key) = (error.message, String::from_utf8_lossy(&key));
+            error.message = format!("{refusal}: the job must read and write the key {key}");
+        }
+        error
     }
 
     /// Decides whether `tick` may run after the run of `last`.
