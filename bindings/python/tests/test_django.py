@@ -39,6 +39,17 @@ def test_the_client_comes_from_the_settings(keystead_member, monkeypatch):
         assert client().endpoints == [keystead_member.url]
 
 
+def test_a_profile_comes_from_the_settings_or_else_from_the_environment(keystead_member, monkeypatch, tmp_path):
+    (tmp_path / "endpoints").write_text(keystead_member.url)
+    with override_settings(KEYSTEAD={"PROFILE": tmp_path}):
+        assert client().endpoints == [keystead_member.url]
+    monkeypatch.setenv("KEYSTEAD_PROFILE", str(tmp_path))
+    with override_settings(KEYSTEAD={"NAMESPACE": "shop/"}):
+        assert client().endpoints == [keystead_member.url]
+    with override_settings(KEYSTEAD={"PROFILE": tmp_path / "x"}), pytest.raises(ImproperlyConfigured, match="profile"):
+        client()
+
+
 def test_a_lock_lasts_until_the_outermost_block_has_committed(monkeypatch):
     at_commit = []
     monkeypatch.setattr(

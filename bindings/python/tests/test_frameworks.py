@@ -12,11 +12,13 @@ import time
 from pathlib import Path
 
 import pytest
+from celery import Celery
 from frameworks.ticks import PERIOD_SECS, tick_at
 from servers import until
 from test_applications import ask
 
 import keystead
+from keystead.celery import sent_tick
 
 PROGRAMS = Path(__file__).parent / "frameworks"
 SCHEDULERS = {
@@ -102,3 +104,18 @@ def test_trio_is_told_what_to_use(other):
         assert await trio.to_thread.run_sync(other.aio.sync.get, "k") is None
 
     trio.run(main)
+
+
+def test_a_task_that_celery_retries_runs_its_tick_again(other):
+    attempts = []
+
+    @Celery(broker="memory://").task(autoretry_for=[OSError])
+    @other.job("report", every="90000d", tick=sent_tick())
+    def report():
+        attempts.append(report.request.retries)
+        if len(attempts) == 1:
+            raise OSError
+
+    # The second is the same tick from the beat of another host.
+    report.apply(), report.apply()
+    assert attempts == [0, 1]

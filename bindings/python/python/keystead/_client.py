@@ -443,7 +443,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
             raise TypeError("expected endpoints as str, such as 'http://127.0.0.1:2379', not bytes")
         elif endpoints is not None:
             endpoints = list(endpoints)
-        self._origin = Origin(endpoints, options)
+        self._origin = Origin.of(endpoints, options)
         return _native.Client.open(endpoints, **options)
 
     def __repr__(self):

@@ -17,7 +17,7 @@ from ._held import CancelledOnLoss, warn_of_abandoned_thread
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._pickling import PickledAsCall, pickled_as_call
 from ._rescue import rescued
-from ._tick import Tick, native_tick
+from ._tick import Tick, native_start
 from ._values import Data, JobStatus, Length, jobs
 
 _T = TypeVar("_T")
@@ -49,7 +49,7 @@ class ClientJobs:
         ...     if run:
         ...         run.output = "42 rows"
         """
-        return self._Job(lambda: self._native.start_job(name, every, retry, native_tick(tick)), tick)
+        return self._Job(lambda: self._native.start_job(name, every, *native_start(retry, tick)), tick)
 
     def jobs(self, prefix: Data = "") -> Returns[list[JobStatus]]:
         """The jobs whose names begin with `prefix`, with the results of their last runs: a list of `JobStatus`."""

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import copyreg
 import functools
+import os
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, Self
 
 from . import _native
@@ -16,6 +18,12 @@ class Origin(NamedTuple):
     endpoints: list[str] | None
     options: dict[str, Any]
     steps: tuple[tuple[Any, ...], ...] = ()
+
+    @classmethod
+    def of(cls, endpoints: list[str] | None, options: dict[str, Any]) -> Origin:
+        """Makes the paths absolute, because the process that unpickles them may be in another directory."""
+        paths = {name: _absolute(options[name]) for name in ("profile", "ca", "cert", "key")}
+        return cls(endpoints, options | paths)
 
     def then(self, method: str, *args: object) -> Origin:
         return self._replace(steps=(*self.steps, (method, *args)))
@@ -29,6 +37,10 @@ class Origin(NamedTuple):
             made = getattr(native, method)(*args)
             native = made.wait() if isinstance(made, _native.Call) else made
         return native
+
+
+def _absolute(path: object) -> object:
+    return Path(path).absolute() if path and isinstance(path, str | os.PathLike) else path
 
 
 class PickledAsOrigin:

@@ -20,6 +20,8 @@ class Tick:
     _scheduled_ms: int | None = None
     _fired_ms: int | None = None
     _offset_secs: float = 0
+    # Whether the scheduler repeats this tick after a failure, which counts as the job's `retry`.
+    _is_retry: bool = False
 
     @classmethod
     def clock(cls, offset: Length = 0) -> Tick:
@@ -53,11 +55,13 @@ def _unix_ms(time: datetime | float) -> int:
     return int(time * 1000)
 
 
-def native_tick(tick: Tick | Callable[[], object] | None) -> tuple[int | None, int | None, float] | None:
-    """The argument of the native `start_job`, for a tick, a function that returns one, or None."""
+def native_start(
+    retry: bool, tick: Tick | Callable[[], object] | None
+) -> tuple[bool, tuple[int | None, int | None, float] | None]:
+    """The last arguments of the native `start_job`, for a tick, a function that returns one, or None."""
     if tick is None:
-        return None
+        return retry, None
     named = tick if isinstance(tick, Tick) or not callable(tick) else tick()
     if not isinstance(named, Tick):
         raise TypeError(f"expected a tick such as keystead.Tick.clock(), not {type(named).__name__}")
-    return named._scheduled_ms, named._fired_ms, named._offset_secs
+    return named._is_retry or retry, (named._scheduled_ms, named._fired_ms, named._offset_secs)

@@ -1,5 +1,6 @@
 """Ties a job to the ticks of Celery beat, however long its task waits in a queue."""
 
+import dataclasses
 import time
 from collections.abc import Callable
 from typing import Any
@@ -17,6 +18,8 @@ def sent_tick(offset: Length = 0) -> Callable[[], Tick]:
 
     From this call on, the process writes the time into a header of each task that it sends. So call it in a module that
     beat imports too, such as that of the task. A task without the header gets the tick of the worker's clock.
+
+    When Celery retries the task, the tick that failed runs again, also in a job without `retry`.
     """
     from celery import current_task, signals  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
@@ -24,8 +27,10 @@ def sent_tick(offset: Length = 0) -> Callable[[], Tick]:
     of_clock = Tick.clock(offset)
 
     def tick() -> Tick:
-        sent = current_task.request.get(_HEADER) if current_task else None
-        return of_clock if sent is None else Tick.fired(sent, offset)
+        request = current_task.request if current_task else {}
+        sent = request.get(_HEADER)
+        due = of_clock if sent is None else Tick.fired(sent, offset)
+        return dataclasses.replace(due, _is_retry=bool(request.get("retries")))
 
     return tick
 

@@ -23,7 +23,8 @@ def client() -> Client:
     """The client of this process, with the options in the setting `KEYSTEAD`. It connects with its first call.
 
     The setting is a dict with the arguments of `keystead.Client`, in either case: `{"ENDPOINTS": [...], "USER": ...}`.
-    Without it, the client reads the variables of etcdctl. `client().aio` is the client for async views.
+    If it names neither endpoints nor a profile, the client reads the environment, as with `from_env`. `client().aio` is
+    the client for async views.
 
     Raises `ImproperlyConfigured` if the client refuses an option.
     """
@@ -34,10 +35,11 @@ def client() -> Client:
 
 
 def _from_settings() -> Client:
-    options = getattr(conf.settings, "KEYSTEAD", {"from_env": True})
+    options = getattr(conf.settings, "KEYSTEAD", {})
     if not isinstance(options, dict):
         raise ImproperlyConfigured(f"the setting KEYSTEAD must be a dict, not {type(options).__name__}")
     arguments: dict[str, Any] = {"lazy": True} | {str(name).lower(): value for name, value in options.items()}
+    arguments.setdefault("from_env", arguments.get("endpoints") is None)
     try:
         return Client(**arguments)
     except (TypeError, ValueError) as error:
