@@ -114,6 +114,8 @@
           <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
           <!-- These tests run on Spring Boot 3. -->
           <classpathDependencyExcludes><exclude>org.springframework.boot:spring-boot-health</exclude></classpathDependencyExcludes>
+          <!-- It would override the tests' settings, and may name a cluster that they must not touch. -->
+          <excludedEnvironmentVariables>KEYSTEAD_PROFILE</excludedEnvironmentVariables>
           <environmentVariables><KEYSTEAD_BIN>${built}/keystead</KEYSTEAD_BIN></environmentVariables>
         </configuration>
       </plugin>

@@ -9,7 +9,10 @@ import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
+import org.junit.jupiter.api.io.TempDir
 import java.io.File
+import java.nio.file.Path
+import kotlin.io.path.writeText
 import kotlin.time.Duration.Companion.INFINITE
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.minutes
@@ -26,6 +29,17 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
         val there = several.at(url).closing()
         assertEquals(listOf(url), there.endpoints)
         assertNull(there.get("nothing"))
+    }
+
+    @Test
+    fun a_profile_supplies_what_is_not_given(@TempDir folder: Path) = scenario {
+        assertTrue("cannot use the profile" in failure(ErrorKind.INVALID_ARGUMENT) { Client { profile = folder } }.message.orEmpty())
+        folder.resolve("endpoints").writeText("$url\n")
+        val profiled = Client { profile = folder }.closing()
+        assertEquals(listOf(url), profiled.endpoints)
+        assertNull(profiled.withOptions(deadline = 60.seconds).get("nothing"))
+        val elsewhere = url.replace("127.0.0.1", "localhost")
+        assertEquals(listOf(elsewhere), Client(elsewhere) { profile = folder }.closing().endpoints)
     }
 
     @Test

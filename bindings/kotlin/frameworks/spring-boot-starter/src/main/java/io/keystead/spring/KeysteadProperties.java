@@ -14,7 +14,8 @@ import org.springframework.boot.convert.DurationUnit;
 /**
  * The settings below {@code keystead}.
  *
- * @param endpoints The members, such as http://10.0.0.1:2379. Without any, the client takes its settings from the environment.
+ * @param profile A folder with endpoints and certificates, for what is missing here.
+ * @param endpoints The members, such as http://10.0.0.1:2379. Without any and without a profile, the client reads the environment.
  * @param user The user's name. Needs a password.
  * @param password The user's password.
  * @param ca A file with the certificates of the authorities that the client trusts.
@@ -30,6 +31,7 @@ import org.springframework.boot.convert.DurationUnit;
  */
 @ConfigurationProperties(KeysteadProperties.PREFIX)
 public record KeysteadProperties(
+        String profile,
         @DefaultValue List<String> endpoints,
         String user,
         String password,
@@ -60,6 +62,7 @@ public record KeysteadProperties(
      * @param port The port that callers connect to. By default that of the web server.
      * @param zone Resolvers of this zone prefer the application.
      * @param weight The application's share of a choice by weight.
+     * @param tags Callers may ask for the endpoints that have certain tags.
      * @param metadata Further fields of the endpoint's metadata.
      * @param ttl How long the application stays registered after its process has died.
      * @param drain How long the application still serves after it has withdrawn at shutdown.
@@ -70,6 +73,7 @@ public record KeysteadProperties(
             Integer port,
             String zone,
             Double weight,
+            @DefaultValue List<String> tags,
             @DefaultValue Map<String, String> metadata,
             @DefaultValue("10s") @DurationUnit(ChronoUnit.SECONDS) Duration ttl,
             @DefaultValue("2s") @DurationUnit(ChronoUnit.SECONDS) Duration drain) {}
@@ -78,6 +82,7 @@ public record KeysteadProperties(
     Client connect() {
         return new Client(endpoints, options -> {
             options.setFromEnv(endpoints.isEmpty());
+            profileOption(System.getenv("KEYSTEAD_PROFILE")).ifPresent(options::setProfile);
             given(user).ifPresent(options::setUser);
             given(password).ifPresent(options::setPassword);
             given(ca).map(Path::of).ifPresent(options::setCa);
@@ -91,6 +96,11 @@ public record KeysteadProperties(
         });
     }
 
+    /** Spring sets the profile from the variable too. A client that reads the environment finds that one, and lets ETCDCTL_* override it. */
+    Optional<Path> profileOption(String variable) {
+        return given(profile).filter(folder -> !(endpoints.isEmpty() && folder.equals(variable))).map(Path::of);
+    }
+
     /** A placeholder such as <code>${USER:}</code> can only give an empty text for a missing value. */
     static Optional<String> given(String text) {
         return Optional.ofNullable(text).filter(value -> !value.isEmpty());
@@ -99,6 +109,6 @@ public record KeysteadProperties(
     /** Leaves the password out. */
     @Override
     public String toString() {
-        return "KeysteadProperties for " + endpoints;
+        return "KeysteadProperties for " + given(profile).orElseGet(endpoints::toString);
     }
 }

@@ -85,7 +85,7 @@ final class ServiceRegistrar implements SmartLifecycle, ApplicationListener<Avai
 
     private synchronized void registerIfReady() {
         if (!running || !ready || registration != null || given(settings.service()).isEmpty()) return;
-        var endpoint = new Endpoint(address(), metadata());
+        var endpoint = endpoint();
         var check = Check.blocking(this::available).interval(CHECK_INTERVAL).failureThreshold(FAILURES).timeout(settings.ttl());
         registration = client.register(settings.service(), endpoint, check, settings.ttl());
         LOG.log(Level.INFO, "Registered " + endpoint.getAddress() + " with " + settings.service());
@@ -95,6 +95,12 @@ final class ServiceRegistrar implements SmartLifecycle, ApplicationListener<Avai
         if (!live) throw new IllegalStateException("the application is broken");
         if (!ready) throw new IllegalStateException("the application refuses traffic");
         return true;
+    }
+
+    private Endpoint endpoint() {
+        var endpoint = new Endpoint(address(), metadata());
+        var tags = settings.tags().stream().flatMap(tag -> given(tag).stream()).toArray(String[]::new);
+        return tags.length == 0 ? endpoint : endpoint.withTags(tags);
     }
 
     private String address() {

@@ -13,11 +13,11 @@ import org.springframework.context.ConfigurableApplicationContext;
 class Applications {
     /** The settings have a lower rank than the store, as those of {@code application.yml} do. */
     static SpringApplicationBuilder of(Server server, String... settings) {
-        return new SpringApplicationBuilder(Applications.class)
-                .bannerMode(Banner.Mode.OFF)
-                .registerShutdownHook(false)
-                .properties("keystead.endpoints=" + server.getEndpoint())
-                .properties(settings);
+        return of("keystead.endpoints=" + server.getEndpoint()).properties(settings);
+    }
+
+    static SpringApplicationBuilder of(String... settings) {
+        return new SpringApplicationBuilder(Applications.class).bannerMode(Banner.Mode.OFF).registerShutdownHook(false).properties(settings);
     }
 
     static ConfigurableApplicationContext start(Server server, String... settings) {

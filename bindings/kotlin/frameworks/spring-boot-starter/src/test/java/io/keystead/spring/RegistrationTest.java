@@ -40,6 +40,16 @@ class RegistrationTest {
     }
 
     @Test
+    void callers_find_an_application_by_its_tags(Server server, Client client) {
+        var builder = Applications.of(server, SERVICE, "keystead.registration.tags=blue, ${MISSING:}, v2", "keystead.registration.drain=0")
+                .properties("keystead.registration.host=api-1", "keystead.registration.port=80");
+        try (var application = builder.run(); var resolver = client.resolve("services/api", options -> options.setTags(List.of("v2")))) {
+            assertTrue(application.isRunning());
+            assertEquals(List.of("blue", "v2"), resolver.getEndpoints().get(0).tags());
+        }
+    }
+
+    @Test
     void the_web_server_runs_until_the_application_has_drained(Server server, Client client) throws Exception {
         var web = new WebServer();
         var application = Applications.of(server, SERVICE, "keystead.registration.drain=1h")

@@ -1,0 +1,98 @@
+package io.keystead.spring;
+
+import static io.keystead.spring.Applications.until;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.keystead.ErrorKind;
+import io.keystead.KeysteadException;
+import io.keystead.blocking.Client;
+import java.io.IOException;
+import java.lang.ProcessBuilder.Redirect;
+import java.net.BindException;
+import java.net.ServerSocket;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.springframework.boot.actuate.health.HealthIndicator;
+import org.springframework.boot.actuate.health.Status;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.source.MapConfigurationPropertySource;
+import org.springframework.core.NestedExceptionUtils;
+
+/** An application with a user of its own, on a cluster of {@code keystead init}. */
+@Timeout(120)
+class ProfileTest {
+    @TempDir
+    Path folder;
+
+    @Test
+    void a_profile_is_all_that_an_application_needs() throws Exception {
+        run("init", "cluster", "localhost:" + freePorts());
+        var member = keystead("serve", "--config-file", "cluster/m1/keystead.yaml").redirectError(Redirect.DISCARD).start();
+        try {
+            var put = keystead("--profile", "cluster/admin", "put", "shop/config/price", "3").redirectError(Redirect.DISCARD);
+            while (put.start().waitFor() != 0) assertTrue(member.isAlive());
+            run("cert", "user", "cluster", "shop", "--prefix", "shop/");
+
+            var builder = Applications.of("keystead.profile=" + folder.resolve("cluster/shop"), "keystead.deadline=60")
+                    .properties("keystead.config.prefixes=shop/config", "keystead.registration.service=shop/api")
+                    .properties("keystead.registration.host=api-1", "keystead.registration.port=80", "keystead.registration.drain=0");
+            try (var application = builder.run()) {
+                var client = application.getBean(Client.class);
+                assertEquals("3", application.getEnvironment().getProperty("price"));
+                client.put("shop/config/price", "4");
+                until(() -> "4".equals(application.getEnvironment().getProperty("price")));
+                assertEquals(1, client.services("shop/").size());
+                assertEquals(ErrorKind.PERMISSION_DENIED, assertThrows(KeysteadException.class, () -> client.put("other", "1")).getKind());
+                until(() -> application.getBean(HealthIndicator.class).health().getStatus().equals(Status.UP));
+            }
+        } finally {
+            member.destroyForcibly().waitFor();
+        }
+    }
+
+    @Test
+    void an_application_with_a_wrong_profile_does_not_start() {
+        var failure = assertThrows(RuntimeException.class, () -> Applications.of("keystead.profile=" + folder).run());
+        var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
+        assertTrue(cause.contains("cannot use the profile " + folder), cause);
+    }
+
+    @Test
+    void the_profile_of_the_variable_is_left_to_the_environment() {
+        var source = new MapConfigurationPropertySource(Map.of("keystead.profile", "shop"));
+        var settings = new Binder(source).bindOrCreate(KeysteadProperties.PREFIX, KeysteadProperties.class);
+        assertEquals(Optional.empty(), settings.profileOption("shop"));
+        assertEquals(Optional.of(Path.of("shop")), settings.profileOption("admin"));
+    }
+
+    private ProcessBuilder keystead(String... arguments) {
+        List<String> command = Stream.concat(Stream.of(System.getenv("KEYSTEAD_BIN")), Stream.of(arguments)).toList();
+        return new ProcessBuilder(command).directory(folder.toFile()).redirectOutput(Redirect.DISCARD);
+    }
+
+    private void run(String... arguments) throws Exception {
+        var process = keystead(arguments).start();
+        var errors = new String(process.getErrorStream().readAllBytes());
+        assertEquals(0, process.waitFor(), errors);
+    }
+
+    /** The first of three free ports in a row. They are below those that the system assigns, so that no other program takes them. */
+    private static int freePorts() throws IOException {
+        for (int port = 21_100 + (int) (ProcessHandle.current().pid() % 200) * 3; ; port += 3) {
+            try {
+                for (int next = 0; next < 3; next++) new ServerSocket(port + next).close();
+                return port;
+            } catch (BindException taken) {
+                // The next three may be free.
+            }
+        }
+    }
+}
