@@ -24,6 +24,25 @@ void a_client_connects_to_whoever_answers(void) {
     check(ok(ks_get(there, t("nothing"))) == NULL);
 }
 
+void a_profile_supplies_what_is_not_given(void) {
+    ks_bytes *url = keep(ks_server_endpoint(own_server(), &error));
+    char folder[] = "/tmp/keystead-c-XXXXXX", file[64];
+    check(mkdtemp(folder) != NULL);
+    const ks_connect_options *options = OPTIONS(ks_connect_options, .profile = folder, .deadline_ms = LIMIT_MS);
+    fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_connect("", options));
+    check(strstr(failure->message, "cannot use the profile") != NULL);
+
+    snprintf(file, sizeof file, "%s/endpoints", folder);
+    FILE *opened = fopen(file, "w");
+    check(opened != NULL && fputs(url->data, opened) >= 0 && fclose(opened) == 0);
+    const char *missing[] = {NULL, ""};
+    for (size_t each = 0; each < 2; each++) {
+        ks_texts *known = keep(ks_endpoints(ok(ks_connect(missing[each], options)), &error));
+        check(known->len == 1 && same(*url, known->texts[0]));
+    }
+    check(unlink(file) == 0 && rmdir(folder) == 0);
+}
+
 void a_deadline_ends_a_call_to_a_member_that_hangs(void) {
     ks_server *server = own_server();
     ks_client *here = connect_to(server);

@@ -4,6 +4,7 @@
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 
 #include <sys/wait.h>
 #include <unistd.h>
@@ -76,6 +77,18 @@ SCENARIO(a_client_connects_to_whoever_answers) {
     for (int round = 0; round < 4; ++round) expect(!here.get("nothing"));
     const std::vector<std::string> synced = here.sync_endpoints();
     expect(synced.size() == 1 && !here.at(synced[0]).get("nothing"));
+}
+
+SCENARIO(a_profile_supplies_what_is_not_given) {
+    const Server server;
+    const auto folder = std::filesystem::temp_directory_path() / ("keystead-profile-" + std::to_string(getpid()));
+    ConnectOptions options = patient();
+    options.profile = folder;
+    fails(ErrorKind::InvalidArgument, Client("", options));
+    std::filesystem::create_directory(folder);
+    std::ofstream(folder / "endpoints") << server.endpoint();
+    expect(Client("", options).endpoints() == std::vector{server.endpoint()});
+    std::filesystem::remove_all(folder);
 }
 
 SCENARIO(a_deadline_ends_a_call_to_a_member_that_hangs) {
