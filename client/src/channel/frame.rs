@@ -143,6 +143,10 @@ pub(super) fn status(headers: &HeaderMap) -> Option<Result<(), Failure>> {
     Some(Err(Failure::Status { code, message }))
 }
 
+/// How the error begins with which a demoted cluster refuses a call.
+pub(crate) const DEMOTED: &str =
+    "this cluster was demoted; use the endpoints of the cluster that took over";
+
 /// A cluster that is not a primary refuses with etcd's text for learners, and names its role in a trailer.
 fn describe_role(role: &[u8]) -> &'static str {
     match role {
@@ -150,7 +154,7 @@ fn describe_role(role: &[u8]) -> &'static str {
             "this cluster is a standby, which serves only serializable reads and watches until it is promoted"
         }
         b"LOADING" => "this cluster is a standby, and is still copying the data of its source",
-        b"DEMOTED" => "this cluster was demoted; use the endpoints of the cluster that took over",
+        b"DEMOTED" => DEMOTED,
         _ => "this cluster is not a primary",
     }
 }

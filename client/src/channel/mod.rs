@@ -46,6 +46,7 @@ use balancer::{Balancer, Configured};
 use connection::{Connection, Head, RawStream};
 use dial::Dialler;
 pub(crate) use failure::Failure;
+pub(crate) use frame::DEMOTED;
 use keepalive::{Keepalive, PingBackoff};
 pub(crate) use rpc::{Effect, Rpc};
 use srv::Srv;

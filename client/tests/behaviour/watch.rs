@@ -477,6 +477,33 @@ async fn a_new_cluster_id_on_every_endpoint_counts_as_a_restore() {
 }
 
 #[tokio::test]
+async fn a_demoted_cluster_does_not_keep_a_watch_from_its_restored_successor() {
+    const DEMOTED: &str = "this cluster was demoted; use the endpoints of the cluster that took over \
+                           (etcdserver: rpc not supported for learner)";
+    let (mut demoted, mut server) = (WatchServer::start().await, WatchServer::start().await);
+    let options = ConnectOptions::new([demoted.url(), server.url()]);
+    let client = Client::lazy(options).expect("the URLs are valid");
+    tokio::spawn(async move {
+        loop {
+            demoted.stream().await.end(9, DEMOTED);
+        }
+    });
+    let (watcher, stream) = begin(&client.with_deadline(LIMIT), &mut server, all()).await;
+    server.set(|store| {
+        store.cluster_id = 99;
+        store.kvs = vec![kv("new", 5)];
+    });
+    stream.disconnect();
+    tokio::spawn(async move {
+        let mut streams = Vec::new();
+        loop {
+            streams.push(opened(&mut server).await);
+        }
+    });
+    expect_notices(&watcher, ["disconnected", "Restored 10 page 0: new"]).await;
+}
+
+#[tokio::test]
 async fn a_slow_watcher_leaves_the_stream_and_does_not_delay_others() {
     let mut server = WatchServer::start().await;
     let client = default_client(&server);

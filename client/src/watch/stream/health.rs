@@ -63,12 +63,22 @@ impl WatchStream {
     }
 
     /// Leaves a member of another cluster. When every endpoint reports the same other cluster id, the cluster was
-    /// restored under a new id and the watches continue there.
+    /// restored under a new id and the watches continue there. The endpoints of a demoted cluster have no say.
     pub(super) fn met_other_cluster(&mut self, stream: &OpenStream, cluster: u64) {
         let endpoint = stream.answers.endpoint();
-        self.other_clusters.insert(endpoint.to_owned(), cluster);
-        let agreeing = self.other_clusters.values().filter(|&&id| id == cluster);
+        let before = self
+            .other_clusters
+            .insert(endpoint.to_owned(), Some(cluster));
+        let reported = self.other_clusters.values();
+        let agreeing = reported.filter(|id| id.is_none_or(|id| id == cluster));
         if agreeing.count() < self.handle.channel.endpoints() {
+            if before != Some(Some(cluster)) {
+                tracing::warn!(
+                    endpoint,
+                    "the member belongs to another cluster, as after a restore; watches move there only when all \
+                     endpoints do, or when the program restarts"
+                );
+            }
             stream.answers.eject_endpoint();
             self.failed(other_cluster(cluster, endpoint));
             return;

@@ -12,7 +12,7 @@ use super::open_stream::{OpenStream, checked};
 use super::progress_order::answers_follow_events;
 use super::{StreamHandle, closed};
 use crate::backoff::ATTEMPTS;
-use crate::channel::{Effect, Failure, rpc};
+use crate::channel::{DEMOTED, Effect, Failure, rpc};
 use crate::error::{Error, Kind};
 use crate::header::Header;
 use crate::telemetry::{WatchChange, WatchEvent};
@@ -48,8 +48,8 @@ pub(super) struct WatchStream {
     pub(super) term: u64,
     /// The member that last reported that term.
     pub(super) term_member: u64,
-    /// Endpoints that reported another cluster id, with that id.
-    pub(super) other_clusters: HashMap<String, u64>,
+    /// Endpoints that reported another cluster id, with that id; `None` for those of a demoted cluster.
+    pub(super) other_clusters: HashMap<String, Option<u64>>,
     /// A linearizable read has just shown that the cluster lost nothing. The next member may therefore be behind.
     pub(super) lag_expected: bool,
     /// The task has ended normally. Another task may already run for the same handle.
@@ -248,6 +248,9 @@ impl WatchStream {
             End::Idle => {}
             End::Closed => self.end_all(&closed()),
             End::Broken(error) => {
+                if error.message.starts_with(DEMOTED) {
+                    self.other_clusters.insert(error.endpoint.clone(), None);
+                }
                 self.lag_expected = false;
                 self.failed(error);
                 if settled {
