@@ -95,6 +95,17 @@ impl CommandError {
         CommandError::new(Exit::BadArgs, message)
     }
 
+    /// The error of a command that lists what is below `prefix`. Few users may read the whole store.
+    pub fn of_listing(error: Error, prefix: &[u8]) -> CommandError {
+        let needs_prefix = prefix.is_empty() && error.kind == Kind::PermissionDenied;
+        CommandError::from(error).map_message(|it| match needs_prefix {
+            true => {
+                format!("{it}; without a prefix such as services/, the command reads every key")
+            }
+            false => it.to_owned(),
+        })
+    }
+
     /// An error that has already been reported to the user.
     pub fn already_reported() -> CommandError {
         CommandError::new(Exit::Error, "")

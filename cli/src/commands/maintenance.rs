@@ -64,7 +64,8 @@ impl Maintenance {
             Maintenance::End(target) => end(&context, &target.parse()?).await,
             Maintenance::List { prefix } => {
                 let prefix = prefix.as_deref().map(bytes).unwrap_or_default();
-                let marks = context.client.maintenance_marks(prefix).await?;
+                let marks = context.client.maintenance_marks(prefix.clone()).await;
+                let marks = marks.map_err(|it| CommandError::of_listing(it, &prefix))?;
                 context.print(&Answer::Marks(&marks))
             }
         }

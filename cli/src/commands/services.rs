@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 
-use crate::command_error::Result;
+use crate::command_error::{CommandError, Result};
 use crate::context::{Context, bytes};
 use crate::output::answer::Answer;
 
@@ -22,7 +22,8 @@ pub struct Services {
 impl Services {
     pub async fn run(self, context: Context) -> Result<()> {
         let prefix = self.prefix.as_deref().map(bytes).unwrap_or_default();
-        let services = context.client.services(prefix).await?;
+        let services = context.client.services(prefix.clone()).await;
+        let services = services.map_err(|it| CommandError::of_listing(it, &prefix))?;
         context.print(&Answer::Services(&services))
     }
 }

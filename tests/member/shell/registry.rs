@@ -385,6 +385,10 @@ async fn a_missing_permission_stops_a_program_whose_check_does_not_pass_yet() {
         code == 1 && errors.contains("permission denied"),
         "{errors}"
     );
+    for listing in ["services", "maintenance list"] {
+        let (_, _, errors) = run(&server, &format!("--user app:p {listing}")).await;
+        assert!(errors.contains("without a prefix"), "{errors}");
+    }
 }
 
 #[tokio::test]
