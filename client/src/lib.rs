@@ -320,6 +320,8 @@ pub use registry::check::{Check, Probe};
 pub use registry::chooser::Pick;
 pub use registry::endpoint::Endpoint;
 pub use registry::entry::{CheckFailure, RegistryEntry};
+pub use registry::host_name;
+pub use registry::location::{BadAddress, Host, Location};
 pub use registry::maintenance::mark::{MaintenanceMark, MaintenanceTarget};
 pub use registry::maintenance::operator::{MaintenanceEnded, MaintenanceStarted};
 pub use registry::registration::{Register, Registration};

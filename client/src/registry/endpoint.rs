@@ -1,9 +1,8 @@
 //! An endpoint of a service: its address, its metadata, and the fields of the metadata that the client reads.
 
-use std::net::Ipv6Addr;
-
 use serde_json::Value;
 
+use super::location::{BadAddress, Location};
 use crate::error::{Error, Result};
 
 /// An endpoint of a service.
@@ -90,26 +89,12 @@ impl Endpoint {
         Ok(self)
     }
 
-    /// The host in an address such as `HOST`, `HOST:PORT` or a URL, without brackets. It may be empty.
-    pub fn host(&self) -> &str {
-        self.host_and_port().0.trim_matches(['[', ']'])
-    }
-
-    /// What follows the colon after the [host](Endpoint::host), if there is one. It need not be a number.
-    pub fn port(&self) -> Option<&str> {
-        self.host_and_port().1
-    }
-
-    fn host_and_port(&self) -> (&str, Option<&str>) {
-        let address = self.address.as_str();
-        let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
-        let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
-        let authority = authority.rsplit('@').next().unwrap_or(authority);
-        let is_only_ipv6 = authority.ends_with(']') || authority.parse::<Ipv6Addr>().is_ok();
-        match authority.rsplit_once(':') {
-            Some((host, port)) if !is_only_ipv6 => (host, Some(port)),
-            _ => (authority, None),
-        }
+    /// The host and the port in an address such as `HOST`, `HOST:PORT` or a URL. No name is looked up.
+    ///
+    /// # Errors
+    /// The address names no host that others can reach.
+    pub fn location(&self) -> Result<Location, BadAddress> {
+        self.address.parse()
     }
 }
 
@@ -118,21 +103,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn an_address_has_a_host_and_perhaps_a_port() {
-        for (address, host, port) in [
-            ("10.0.0.1:80", "10.0.0.1", Some("80")),
-            ("10.0.0.1:", "10.0.0.1", Some("")),
-            (":80", "", Some("80")),
-            ("fd00::1", "fd00::1", None),
-            ("http://[fd00::1]/a:b", "fd00::1", None),
-            ("postgres://app:secret@db:5432/shop", "db", Some("5432")),
-        ] {
-            let endpoint = Endpoint::new(address);
-            assert_eq!((endpoint.host(), endpoint.port()), (host, port));
-        }
-    }
 
     #[test]
     fn tags_are_added_once_and_never_replace_other_metadata() {

@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use hickory_server::proto::rr::Name;
-use keystead_location::{BadName, MAX_NAME_BYTES, check_label, check_name};
+use keystead_client::host_name::{BadName, MAX_NAME_BYTES, check_label, check_name};
 
 /// The label below which every IP address has a name.
 const ADDRESSES: &str = "addr";

@@ -20,5 +20,5 @@ mod registry;
 
 pub use domain::Domain;
 pub use error::Error;
-pub use keystead_location::BadName;
+pub use keystead_client::host_name::BadName;
 pub use nameserver::{Nameserver, Options};

@@ -1,16 +1,16 @@
 //! Parses the values that the options of `register` and its file have in common.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
-use keystead_client::Endpoint;
+use keystead_client::host_name::BadName;
+use keystead_client::{BadAddress, Location};
 use serde_json::Value;
 
 use crate::duration;
 
 /// Why callers probably cannot reach an address.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct BadAddress {
+pub(super) struct Objection {
     /// What follows the address in a sentence.
     pub(super) why: &'static str,
     /// No caller can use it. Other addresses may have a meaning that only the callers know.
@@ -18,35 +18,22 @@ pub(super) struct BadAddress {
 }
 
 /// People often give the address on which the program listens, or build one from a variable that is not set.
-pub(super) fn judge_address(address: &str) -> Result<(), BadAddress> {
-    if address.starts_with("unix:") || address.starts_with("unix-abstract:") {
+pub(super) fn judge_address(address: &str) -> Result<(), Objection> {
+    let Err(bad) = address.parse::<Location>() else {
         return Ok(());
-    }
-    let bad = |why, is_certain| Err(BadAddress { why, is_certain });
-    let endpoint = Endpoint::new(address);
-    let (host, port) = (endpoint.host(), endpoint.port());
-    let ip = host.parse::<IpAddr>().ok();
-    let is_port = |text: &str| text.parse::<u16>().is_ok_and(|port| port > 0);
-    let is_in_name = |letter: char| letter.is_alphanumeric() || "-_.".contains(letter);
-    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
-    if let Some(port) = port.filter(|port| !is_port(port)) {
-        bad(
-            "has no port from 1 to 65535 after its colon",
-            port.is_empty() || ip.is_some(),
-        )
-    } else if host.is_empty()
-        || is_port(address)
-        || ip.is_some_and(|ip| ip.to_canonical().is_unspecified())
-    {
-        bad(
-            "names no host, so callers on other hosts cannot reach it",
-            false,
-        )
-    } else if ip.is_none() && (!host.chars().all(is_in_name) || host.chars().all(is_numeric)) {
-        bad("has a host that is neither a name nor an IP address", false)
-    } else {
-        Ok(())
-    }
+    };
+    let why = match bad {
+        BadAddress::UnixSocket => return Ok(()),
+        // Callers may know how to look up an international name.
+        BadAddress::Name(BadName::Character(letter)) if letter.is_alphanumeric() => return Ok(()),
+        BadAddress::Port | BadAddress::Suffix => "has no port from 1 to 65535 after its colon",
+        _ if bad == BadAddress::NoHost || address.parse::<u16>().is_ok() => {
+            "names no host, so callers on other hosts cannot reach it"
+        }
+        _ => "has a host that is neither a name nor an IP address",
+    };
+    let is_certain = bad == BadAddress::Port;
+    Err(Objection { why, is_certain })
 }
 
 pub(super) fn service(text: &str) -> Result<String, &'static str> {
@@ -111,9 +98,9 @@ mod tests {
     #[test]
     fn an_address_that_callers_cannot_use_is_noticed() {
         let good = "10.0.0.1:80 10.0.0.1 [fd00::1]:80 fd00::1 web_1.example.com.:80 unix:///run/a.sock \
-                    https://web/a:b postgres://app:secret@db:5432/shop";
+                    münchen.example:80 https://web/a:b postgres://app:secret@db:5432/shop";
         let doubtful = "0.0.0.0 0.0.0.0:80 http://0.0.0.0:80 [::]:80 :80 8080 10.0.0.256:80 10.0.0:80 $IP:80 \
-                        web:http queue:123456";
+                        web:http queue:123456 web..example:80 -web:80";
         let useless =
             "10.0.0.1: web: : 10.0.0.1:99999 10.0.0.1:0 10.0.0.1:$PORT http://10.0.0.1:/a";
         for (addresses, expected) in [(good, None), (doubtful, Some(false)), (useless, Some(true))]

@@ -17,6 +17,7 @@ use crate::error::{Error, Result};
 use crate::process::{Process, from_unix_secs, unix_secs};
 use crate::registry::endpoint::Endpoint;
 use crate::registry::entry::{self, CheckFailure, MARK_OP, MARK_SUFFIX, RegistryEntry};
+use crate::registry::location::Parts;
 
 /// What maintenance takes out of rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +76,11 @@ impl MaintenanceTarget {
             service: service.clone(),
             address: endpoint.address.clone(),
         };
-        let hosts = [Some(endpoint.host()), process.map(|it| it.host.as_str())];
+        // An address that DNS cannot serve, such as `web:http`, is still on its host.
+        let hosts = [
+            Some(Parts::of(&endpoint.address).host),
+            process.map(|it| it.host.as_str()),
+        ];
         let hosts = hosts.into_iter().flatten().filter_map(canonical_host);
         let mut targets = vec![instance];
         targets.extend(hosts.map(|host| MaintenanceTarget::Host {
@@ -227,6 +232,7 @@ mod tests {
                 "[FD00:0::1]:1",
                 "#maintenance/fd00::1 #maintenance/web-1",
             ),
+            ("api", "db:sql", "#maintenance/db #maintenance/web-1"),
             ("api", ":1", "#maintenance/web-1"),
         ] {
             let endpoint = Endpoint::new(address);

@@ -7,7 +7,8 @@ use std::num::NonZeroU16;
 use hickory_server::proto::op::ResponseCode;
 use hickory_server::proto::rr::rdata::{CNAME, NS, SOA, SRV};
 use hickory_server::proto::rr::{Name, RData, Record, RecordType};
-use keystead_location::{Host, MAX_NAME_BYTES, check_name};
+use keystead_client::Host;
+use keystead_client::host_name::{MAX_NAME_BYTES, check_name};
 
 use crate::domain::{Domain, Subject, absolute, has_addresses_below};
 use crate::registry::{Catalog, Records};

@@ -1,7 +1,6 @@
 //! What the nameserver keeps of one key of the registry. It shares no memory with the message that brought the key.
 
-use keystead_client::Endpoint;
-use keystead_location::{BadAddress, Host, Location};
+use keystead_client::{BadAddress, Endpoint, Host, Location};
 
 /// One registration of an endpoint.
 #[derive(Debug)]
@@ -23,7 +22,7 @@ impl Instance {
         let object = Some(&endpoint.metadata).filter(|it| it.is_object());
         Instance {
             address: endpoint.address.as_str().into(),
-            location: endpoint.address.parse(),
+            location: endpoint.location(),
             is_healthy,
             is_in_maintenance: false,
             weight: endpoint.weight(),

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use keystead_location::Host;
+use keystead_client::Host;
 
 use super::instance::Instance;
 

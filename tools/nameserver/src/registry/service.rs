@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use keystead_location::{BadName, check_label};
+use keystead_client::host_name::{BadName, check_label};
 
 use super::instance::Instance;
 use super::records::Records;

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_client::{Endpoint, KeyValue, RegistryEntry};
-use keystead_location::{Host, Location};
+use keystead_client::{Endpoint, Host, KeyValue, RegistryEntry};
 use minijinja::Value;
 use minijinja::value::Serde;
 
@@ -51,7 +50,7 @@ fn fields(endpoint: &Endpoint, weight: u16) -> Value {
         ("metadata", metadata),
     ];
     fields.extend(endpoint.zone().map(|zone| ("zone", zone.into())));
-    if let Ok(location) = endpoint.address.parse::<Location>() {
+    if let Ok(location) = endpoint.location() {
         let host = match &location.host {
             Host::Ip(address) => address.to_string(),
             Host::Name(name) => name.to_string(),

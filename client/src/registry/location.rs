@@ -1,15 +1,14 @@
 //! Finds the host and the port in an endpoint's address, which may be any text. It looks up no name.
 
-mod name;
-
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-pub use name::{BadName, MAX_NAME_BYTES, check_label, check_name};
+use super::host_name::{BadName, MAX_NAME_BYTES, check_name};
 
 /// Where an endpoint listens.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Location {
     /// The host.
     pub host: Host,
@@ -29,23 +28,43 @@ pub enum Host {
 }
 
 /// Why an address names no host that others can reach.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum BadAddress {
     /// It begins with `unix:` or `unix-abstract:`.
-    #[error("the address names a Unix socket")]
     UnixSocket,
     /// The host is empty, or stands for every interface.
-    #[error("the address names no particular host")]
     NoHost,
-    /// The port is out of range, or a word.
-    #[error("the port is not a number from 1 to 65535")]
+    /// The port is empty, or follows an IP address and is not a number from 1 to 65535.
     Port,
+    /// A name is followed by something else than a port, as in `web:http`. Its callers may know what that means.
+    Suffix,
     /// The host has only digits and dots, or brackets.
-    #[error("the host is not a valid IP address")]
     Ip,
     /// DNS cannot spell the host.
-    #[error("the host is not a valid name: {0}")]
     Name(BadName),
+}
+
+/// The parts of an address as they are written, valid or not.
+pub(super) struct Parts<'a> {
+    scheme: &'a str,
+    /// With its brackets, if it has any.
+    pub(super) host: &'a str,
+    port: Option<&'a str>,
+}
+
+impl Parts<'_> {
+    pub(super) fn of(address: &str) -> Parts<'_> {
+        let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
+        let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
+        let authority = authority.rsplit('@').next().unwrap_or(authority);
+        let is_only_ipv6 = authority.ends_with(']') || authority.parse::<Ipv6Addr>().is_ok();
+        let (host, port) = match authority.rsplit_once(':') {
+            Some((host, port)) if !is_only_ipv6 => (host, Some(port)),
+            _ => (authority, None),
+        };
+        Parts { scheme, host, port }
+    }
 }
 
 impl FromStr for Location {
@@ -56,11 +75,9 @@ impl FromStr for Location {
         if address.starts_with("unix:") || address.starts_with("unix-abstract:") {
             return Err(BadAddress::UnixSocket);
         }
-        let (scheme, rest) = address.split_once("://").unwrap_or(("", &address));
-        let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
-        let (host, port) = split_port(authority.rsplit('@').next().unwrap_or(authority));
+        let Parts { scheme, host, port } = Parts::of(&address);
         let port = match (port, scheme) {
-            (Some(port), _) => Some(parse_port(port)?),
+            (Some(port), _) => Some(parse_port(host, port)?),
             (None, "http" | "ws") => Some(80),
             (None, "https" | "wss") => Some(443),
             (None, _) => None,
@@ -85,31 +102,44 @@ impl fmt::Display for Location {
     }
 }
 
-fn split_port(authority: &str) -> (&str, Option<&str>) {
-    let is_only_ipv6 = authority.ends_with(']') || authority.parse::<Ipv6Addr>().is_ok();
-    match authority.rsplit_once(':') {
-        Some((host, port)) if !is_only_ipv6 => (host, Some(port)),
-        _ => (authority, None),
+impl fmt::Display for BadAddress {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            BadAddress::UnixSocket => "the address names a Unix socket",
+            BadAddress::NoHost => "the address names no particular host",
+            BadAddress::Port | BadAddress::Suffix => "the port is not a number from 1 to 65535",
+            BadAddress::Ip => "the host is not a valid IP address",
+            BadAddress::Name(why) => {
+                return write!(formatter, "the host is not a valid name: {why}");
+            }
+        })
     }
 }
 
-fn parse_port(port: &str) -> Result<u16, BadAddress> {
-    let number = port.parse().ok();
-    number.filter(|&it| it != 0).ok_or(BadAddress::Port)
+impl std::error::Error for BadAddress {}
+
+fn parse_port(host: &str, port: &str) -> Result<u16, BadAddress> {
+    match port.parse() {
+        Ok(number @ 1..) => Ok(number),
+        _ if port.is_empty() || parse_ip(host).is_some() => Err(BadAddress::Port),
+        _ => Err(BadAddress::Suffix),
+    }
+}
+
+fn parse_ip(host: &str) -> Option<IpAddr> {
+    let in_brackets = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    let address: IpAddr = in_brackets.unwrap_or(host).parse().ok()?;
+    Some(address.to_canonical())
 }
 
 fn parse_host(host: &str) -> Result<Host, BadAddress> {
-    let in_brackets = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    if let Ok(address) = in_brackets.unwrap_or(host).parse::<IpAddr>() {
-        return match address.to_canonical() {
-            address if address.is_unspecified() => Err(BadAddress::NoHost),
-            address => Ok(Host::Ip(address)),
-        };
+    match parse_ip(host) {
+        Some(address) if address.is_unspecified() => return Err(BadAddress::NoHost),
+        Some(address) => return Ok(Host::Ip(address)),
+        None if host.is_empty() => return Err(BadAddress::NoHost),
+        None => {}
     }
-    if host.is_empty() {
-        return Err(BadAddress::NoHost);
-    }
-    if in_brackets.is_some() || host.bytes().all(|it| it == b'.' || it.is_ascii_digit()) {
+    if host.starts_with('[') || host.bytes().all(|it| it == b'.' || it.is_ascii_digit()) {
         return Err(BadAddress::Ip);
     }
     let name = host.strip_suffix('.').unwrap_or(host);
@@ -139,9 +169,10 @@ mod tests {
             (":80", Err(BadAddress::NoHost)),
             ("0.0.0.0:80", Err(BadAddress::NoHost)),
             ("[::]:80", Err(BadAddress::NoHost)),
-            ("web:0", Err(BadAddress::Port)),
-            ("web:65536", Err(BadAddress::Port)),
-            ("web:http", Err(BadAddress::Port)),
+            ("web:", Err(BadAddress::Port)),
+            ("10.0.0.1:0", Err(BadAddress::Port)),
+            ("[fd00::1]:65536", Err(BadAddress::Port)),
+            ("web:http", Err(BadAddress::Suffix)),
             ("10.0.0.256:80", Err(BadAddress::Ip)),
             ("[fe80::1%eth0]:80", Err(BadAddress::Ip)),
             ("a b:80", Err(BadAddress::Name(BadName::Character(' ')))),

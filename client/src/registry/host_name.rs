@@ -1,32 +1,53 @@
 //! The rules for host names.
 
+use std::fmt;
+
 /// DNS's limit for a name without its final dot.
 pub const MAX_NAME_BYTES: usize = 253;
 const MAX_LABEL_BYTES: usize = 63;
 
 /// Why DNS cannot spell a name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BadName {
     /// The name or one of its labels is empty.
-    #[error("the name or a part of it is empty")]
     Empty,
     /// A label has a character that host names cannot have.
-    #[error("{0:?} is not an ASCII letter, a digit, - or _")]
     Character(char),
     /// A label begins with `-` or `_`.
-    #[error("a part of the name begins with {0:?}, not with a letter or a digit")]
     Beginning(char),
     /// A label is too long.
-    #[error("a part of the name is longer than {MAX_LABEL_BYTES} characters")]
     LongLabel,
     /// The name has more than this number of characters.
-    #[error("the name is longer than {0} characters")]
     LongName(usize),
     /// The name stands for an IP address.
-    #[error("the name is reserved for an IP address")]
     Reserved,
 }
+
+impl fmt::Display for BadName {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            BadName::Empty => formatter.write_str("the name or a part of it is empty"),
+            BadName::Character(it) => {
+                write!(formatter, "{it:?} is not an ASCII letter, a digit, - or _")
+            }
+            BadName::Beginning(it) => write!(
+                formatter,
+                "a part of the name begins with {it:?}, not with a letter or a digit"
+            ),
+            BadName::LongLabel => write!(
+                formatter,
+                "a part of the name is longer than {MAX_LABEL_BYTES} characters"
+            ),
+            BadName::LongName(limit) => {
+                write!(formatter, "the name is longer than {limit} characters")
+            }
+            BadName::Reserved => formatter.write_str("the name is reserved for an IP address"),
+        }
+    }
+}
+
+impl std::error::Error for BadName {}
 
 /// Checks a name without its final dot.
 ///
