@@ -55,6 +55,9 @@ fn fields(endpoint: &Endpoint, weight: u16) -> Value {
             Host::Ip(address) => address.to_string(),
             Host::Name(name) => name.to_string(),
         };
+        if matches!(location.host, Host::Ip(_)) {
+            fields.push(("ip", Value::from(&host)));
+        }
         fields.push(("host", host.into()));
         if let Some(port) = location.port {
             fields.push(("port", port.into()));

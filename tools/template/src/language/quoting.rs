@@ -1,15 +1,32 @@
 //! Filters that write any value as one quoted word of a target's syntax, so that the target reads the same value back.
-//! A value that the syntax cannot hold is an error.
+//! A value that the syntax cannot hold is an error, which the test `quotable` foresees.
 
 use minijinja::{Environment, Error, ErrorKind, Value};
 
 use super::{mistake, text_of};
 
+type Filter = fn(&Value) -> Result<String, Error>;
+
+const FILTERS: [(&str, Filter); 4] = [
+    ("nginx", nginx),
+    ("haproxy", haproxy),
+    ("shell", shell),
+    ("yaml", yaml),
+];
+
 pub(super) fn add(environment: &mut Environment) {
-    environment.add_filter("nginx", nginx);
-    environment.add_filter("haproxy", haproxy);
-    environment.add_filter("shell", shell);
-    environment.add_filter("yaml", yaml);
+    for (name, filter) in FILTERS {
+        environment.add_filter(name, filter);
+    }
+    environment.add_test("quotable", is_quotable);
+}
+
+/// Whether the filter `target` takes the value.
+fn is_quotable(value: &Value, target: &str) -> Result<bool, Error> {
+    match FILTERS.iter().find(|(name, _)| *name == target) {
+        Some((_, filter)) => Ok(filter(value).is_ok()),
+        None => Err(mistake(format!("no filter quotes for {target:?}"))),
+    }
 }
 
 fn nginx(value: &Value) -> Result<String, Error> {
@@ -57,7 +74,7 @@ fn without(value: &Value, forbidden: &[char], target: &str) -> Result<String, Er
     let text = text_of(value)?;
     match forbidden.iter().find(|&&it| text.contains(it)) {
         Some(letter) => Err(mistake(format!(
-            "the value contains {letter:?}, which cannot be quoted for {target}"
+            "the value contains {letter:?}, which cannot be quoted for {target}; the test `quotable` finds such values"
         ))),
         None => Ok(text),
     }

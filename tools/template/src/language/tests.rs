@@ -44,6 +44,9 @@ fn templates_see_services_and_keys() {
         ("{{ service('services/api') | map(attribute='metadata.color', default='-') | join }}", "-new-"),
         ("{% for e in service('services/api', tag='v2') %}{{ e.address }} {{ e.zone }} {{ e.tags[0] }}{% endfor %}", "b:80 z v2"),
         ("{{ service('services/api/admin') | map(attribute='weight') | join(' ') }}", "128 256 0 1"),
+        ("{{ service('services/api') | map(attribute='ip', default='-') | join(' ') }}", "- fd00::1 -"),
+        ("{% for e in service('services/api') if e.zone is quotable('nginx') %}{{ e.zone | nginx }}{% endfor %}", "\"z\""),
+        ("{{ key('odd/dollar') is quotable('nginx') }} {{ key('odd/dollar') is quotable('shell') }}", "false true"),
         ("{{ service('services/none') | length }}", "0"),
         ("{% for s in services('services') %}{{ s.name }}={{ s.endpoints | length }} {% endfor %}", "api=3 api/admin=4 sick=0 "),
         ("{{ key('config/color', default='blue') }} {{ key('none', default='blue') }}", "red blue"),
@@ -94,6 +97,7 @@ fn an_error_names_its_line_and_says_whether_to_wait() {
         ("{{ key('binary/bad') }}", false, "\"binary/bad\" is not UTF-8"),
         ("{% for k, v in keys('binary/') | items %}{{ v | shell }}{% endfor %}", false, "not UTF-8"),
         ("{{ key('odd/dollar') | nginx }}", false, "'$', which cannot be quoted for nginx"),
+        ("{{ 1 is quotable('ngnix') }}", false, "no filter quotes for \"ngnix\""),
         ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE') }}", false, "is not set"),
     ];
     for (text, waits, cause) in table {
