@@ -27,7 +27,6 @@ mod progress_bar;
 mod serve;
 mod service_log;
 mod terminal;
-mod text_file;
 mod version;
 mod warning_rate;
 

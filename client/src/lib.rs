@@ -262,6 +262,8 @@ pub mod relay;
 mod session;
 mod status_codes;
 mod telemetry;
+#[doc(hidden)]
+pub mod text_file;
 mod txn;
 mod watch;
 

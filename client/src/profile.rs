@@ -2,12 +2,12 @@
 //! `keystead cert user` write them, and only this file reads them.
 
 use std::fmt::Display;
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::{self, Path, PathBuf};
 
 use crate::endpoints::split_endpoints;
 use crate::error::{Error, Result};
+use crate::text_file;
 
 /// The environment variable that names a profile.
 pub const VARIABLE: &str = "KEYSTEAD_PROFILE";
@@ -19,9 +19,6 @@ pub const AUTHORITY: &str = "ca.crt";
 pub const CERTIFICATE: &str = "client.crt";
 /// The file with the key of that certificate.
 pub const KEY: &str = "client.key";
-
-/// The largest file that [`read_text`] takes, as for a member's configuration.
-const MAX_TEXT_BYTES: usize = 256 << 10;
 
 /// The contents of a profile. Its paths are absolute, because a program may change its directory before it reconnects.
 pub(crate) struct Profile {
@@ -40,7 +37,7 @@ impl Profile {
             ))
         };
         let folder = path::absolute(folder).map_err(|error| unusable(&error))?;
-        let text = read_text(&folder.join(ENDPOINTS)).map_err(|error| match error.kind() {
+        let text = text_file::read(&folder.join(ENDPOINTS)).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => unusable(&format!(
                 "it is not a folder with a file `{ENDPOINTS}`, such as the folder `admin` of `keystead init`"
             )),
@@ -78,30 +75,6 @@ fn endpoints(text: &str, has_tls_files: bool) -> Vec<String> {
         }
     };
     lines.flat_map(split_endpoints).map(with_scheme).collect()
-}
-
-/// Reads a small file that people edit: UTF-8, or UTF-16 with a byte order mark.
-///
-/// # Errors
-/// The file cannot be read, is too large or is not text.
-pub fn read_text(file: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    let mut limited = File::open(file)?.take(MAX_TEXT_BYTES as u64 + 1);
-    if limited.read_to_end(&mut bytes)? > MAX_TEXT_BYTES {
-        let limit = MAX_TEXT_BYTES >> 10;
-        return Err(io::Error::other(format!("it is larger than {limit} KiB")));
-    }
-    let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (units, rest) = bytes.as_chunks();
-        let units = Vec::from_iter(units.iter().copied().map(unit));
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-    };
-    let text = match &bytes[..] {
-        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
-    };
-    text.ok_or_else(|| io::Error::other("it is neither UTF-8 nor UTF-16"))
 }
 
 #[cfg(test)]

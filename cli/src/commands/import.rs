@@ -6,12 +6,12 @@ use std::io::{self, Read};
 use std::path::PathBuf;
 
 use clap::Args;
+use keystead_client::text_file::decode;
 use keystead_history::{Action, File, import};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::answer::Answer;
-use crate::text_file::decode;
 
 /// Writes those keys of an exported file that differ from the cluster's
 #[derive(Args)]

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use keystead_client::text_file;
 use keystead_template::{Error, Output, Reload, Template, render};
 use rustix::process::Signal;
 use tokio::sync::watch;
@@ -14,7 +15,6 @@ use tokio::sync::watch;
 use crate::child::{StopSignals, check_installed};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::text_file;
 use crate::{duration, service_log};
 
 /// Far more than people write.

@@ -9,13 +9,13 @@ use std::fs::File;
 use std::io::Read;
 use std::path;
 
+use keystead_client::text_file::decode;
 use serde_json::{Map, Number, Value};
 
 use crate::serve::flags::{CONFIG_FILE, TABLE, VERSION};
 use crate::serve::given::{Given, Origin, Refusal, is_secret};
 use crate::serve::value::Kind;
 use crate::serve::yaml;
-use crate::text_file::decode;
 
 /// The largest file. etcd's sample, which explains every option, has 4 KiB.
 const MAX_FILE_BYTES: usize = 256 << 10;

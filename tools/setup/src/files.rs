@@ -52,7 +52,7 @@ pub(crate) fn refuse_existing(path: &Path) -> Result<()> {
 }
 
 pub(crate) fn read(file: &Path) -> Result<String> {
-    keystead_client::profile::read_text(file).map_err(Error::at(file))
+    keystead_client::text_file::read(file).map_err(Error::at(file))
 }
 
 /// The entries of a folder in the order of their names, without hidden ones such as those that a crash left behind.

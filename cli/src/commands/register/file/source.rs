@@ -5,11 +5,11 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use keystead_client::text_file;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::format::{self, Entries};
-use crate::text_file;
 
 /// Room for a few thousand services.
 const MAX_FILE_BYTES: usize = 1 << 20;

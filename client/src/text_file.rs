@@ -1,0 +1,36 @@
+//! Reads the text files that people edit, such as those of a profile, however their editor has saved them.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+/// The largest file that [`read`] takes, as for a member's configuration.
+const MAX_BYTES: usize = 256 << 10;
+
+/// Reads and [decodes](decode) a small file.
+///
+/// # Errors
+/// The file cannot be read, is too large or is not text.
+pub fn read(file: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let mut limited = File::open(file)?.take(MAX_BYTES as u64 + 1);
+    if limited.read_to_end(&mut bytes)? > MAX_BYTES {
+        let limit = MAX_BYTES >> 10;
+        return Err(io::Error::other(format!("it is larger than {limit} KiB")));
+    }
+    decode(&bytes).ok_or_else(|| io::Error::other("it is neither UTF-8 nor UTF-16"))
+}
+
+/// Decodes a file by its byte order mark: UTF-8 or UTF-16. Editors and shells on Windows write both.
+pub fn decode(bytes: &[u8]) -> Option<String> {
+    let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (units, rest) = bytes.as_chunks();
+        let units: Vec<u16> = units.iter().copied().map(unit).collect();
+        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
+    }
+}
