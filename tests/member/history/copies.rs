@@ -22,7 +22,7 @@ async fn gets(server: &Server, expected: &[Value]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_members_have_the_same_authors_also_after_a_snapshot() {
+async fn all_members_have_the_same_authors_also_after_a_snapshot_and_without_a_quorum() {
     let cluster = Cluster::start(Kind::Keystead, 3, &TINY_LIMITS).await;
     let mut cluster = cluster.expect("only etcd may be missing");
     let leader = cluster.leader().await;
@@ -52,6 +52,22 @@ async fn all_members_have_the_same_authors_also_after_a_snapshot() {
             .log()
             .contains("taking a snapshot")
     );
+
+    cluster.member(leader).kill();
+    cluster.member(follower).kill();
+    eventually("the loss of the leader", async || {
+        cluster
+            .status(behind)
+            .await
+            .ok()
+            .filter(|it| it.leader == 0)
+    })
+    .await;
+    let alone = &cluster.members()[behind];
+    assert_eq!(history(alone, ALL).await, expected);
+    let time = expected[0]["time"].as_str().expect("a time");
+    let past = format!("get k2 --rev {time} --consistency s");
+    assert_eq!(ok(alone, &past).await, "k2\nv\n");
 }
 
 #[tokio::test]

@@ -64,6 +64,7 @@ impl Query {
 /// # Errors
 /// [`Error::Cluster`] and [`Error::Silent`].
 pub async fn list(client: &Client, query: &Query) -> Result<Listing, Error> {
+    let client = &service::for_reads(client, query.serializable);
     match from_service(client, query).await {
         Err(Error::Unsupported) => from_watch(client, query).await,
         listed => listed,

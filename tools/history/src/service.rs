@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use keystead_client::relay::Relay;
-use keystead_client::{Client, Kind};
+use keystead_client::{CallOptions, Client, Kind};
 use keystead_proto::history::{
     ChangesRequest, ChangesResponse, EnableRequest, EnableResponse, RevisionAtRequest,
     RevisionAtResponse,
@@ -29,7 +29,8 @@ pub async fn revision_at(
         time_ms: time.timestamp_millis(),
         serializable,
     };
-    let answer: RevisionAtResponse = read(client, REVISION_AT, &request).await?;
+    let client = for_reads(client, serializable);
+    let answer: RevisionAtResponse = read(&client, REVISION_AT, &request).await?;
     match (answer.revision, answer.known_from_ms) {
         (1.., _) => Ok(answer.revision),
         _ if !answer.enabled => Err(Error::Disabled),
@@ -45,6 +46,15 @@ pub async fn revision_at(
 pub async fn enable(client: &Client) -> Result<(), Error> {
     let (relay, request) = (Relay::new(client, None), EnableRequest {}.encode_to_vec());
     decode::<EnableResponse>(relay.write(ENABLE, &request).await).map(drop)
+}
+
+/// The client for reads of this consistency. By default, a member without a leader refuses every call.
+pub(crate) fn for_reads(client: &Client, serializable: bool) -> Client {
+    let options = client.call_options();
+    client.with_options(CallOptions {
+        requires_leader: options.requires_leader && !serializable,
+        ..options
+    })
 }
 
 pub(crate) async fn changes(
