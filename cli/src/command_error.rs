@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anstyle::{AnsiColor, Style};
 use keystead_client::{Error, Kind, Outcome};
+use keystead_status::tells_of_ended_certificate;
 
 use crate::terminal::escape;
 
@@ -153,6 +154,9 @@ impl CommandError {
             lines.push("the change may have been applied: check before you repeat it".to_owned());
         }
         let advice = match kind {
+            _ if tells_of_ended_certificate(&self.message) => {
+                "renew the certificate: for a cluster of `keystead init`, run `keystead cert renew FOLDER`"
+            }
             Kind::Unavailable if self.message.contains(NOT_PRIMARY) => {
                 "`keystead standby status` shows the cluster's role and its source"
             }

@@ -3,6 +3,7 @@
 
 mod checks;
 mod clients;
+mod ended;
 mod handshake_errors;
 mod http;
 mod members;

@@ -1,4 +1,7 @@
-//! The part of the verdict about certificates that end. It reads the members' metrics, so etcd has no such findings.
+//! The part of the verdict about certificates that end. It reads the members' metrics, so on etcd it knows only of
+//! those that have made a connection fail.
+
+use keystead_client::Error;
 
 use crate::cluster::{Cluster, Member};
 use crate::finding::{Finding, Tone};
@@ -6,6 +9,10 @@ use crate::words::{distinct, duration, list};
 
 const EXPIRY: &str = "keystead_certificate_expiry_timestamp_seconds";
 const START: &str = "keystead_certificate_start_timestamp_seconds";
+
+const RENEW: &str = "keystead cert renew FOLDER   # the folder that keystead init has written";
+/// What a failed handshake says of the member's certificate, and of the client's.
+const ENDED: [&str; 2] = ["has expired on", "certificate as expired"];
 
 /// The warning begins this long before the end, or a third of the certificate's life if that is shorter.
 const NOTICE_SECS: f64 = 30.0 * 86400.0;
@@ -67,5 +74,20 @@ fn finding(certificates: &[Certificate]) -> Option<Finding> {
     }
     let sentence = format!("The certificate {subject} on {member} {when}.");
     let finding = Finding::new(tone, sentence).advise(advice);
-    Some(finding.run("keystead cert renew FOLDER   # the folder that keystead init has written"))
+    Some(finding.run(RENEW))
+}
+
+/// Whether an error says that a connection has failed because this side's certificate or the member's has ended.
+pub fn tells_of_ended_certificate(message: &str) -> bool {
+    message.contains("certificate") && ENDED.iter().any(|words| message.contains(words))
+}
+
+/// The finding for connections that have failed so. No metric tells of these certificates, because none can be read.
+pub(crate) fn refusals(failures: &[Error]) -> Option<Finding> {
+    let messages = failures.iter().map(|it| it.message.as_str());
+    let refused = Vec::from_iter(messages.filter(|it| tells_of_ended_certificate(it)));
+    let advice = "Renew it and copy it into place, which needs no restart. If it should be valid, check the clocks.";
+    let finding = Finding::new(Tone::Bad, "A certificate has ended, so connections fail.");
+    let finding = finding.advise(format!("{}\n{advice}", refused.join("\n")));
+    (!refused.is_empty()).then(|| finding.run(RENEW))
 }

@@ -21,6 +21,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use keystead_client::{ConnectOptions, Kind};
 
+pub use certificates::tells_of_ended_certificate;
 pub use cluster::{Cluster, Member, Space, State};
 pub use finding::{Finding, Tone};
 pub use metrics::Metrics;
@@ -45,28 +46,25 @@ impl Report {
     /// # Errors
     /// An endpoint is invalid, or the cluster refuses the user.
     pub async fn of(options: &ConnectOptions) -> keystead_client::Result<Report> {
-        let failures = match survey::survey(options).await {
-            Ok(cluster) => {
-                let now = SystemTime::now().duration_since(UNIX_EPOCH);
-                return Ok(Report {
-                    findings: findings(&cluster, now.unwrap_or_default().as_secs_f64()),
-                    cluster: Some(cluster),
-                });
+        let (cluster, failures) = survey::survey(options).await;
+        let mut findings = Vec::from_iter(certificates::refusals(&failures));
+        if let Some(cluster) = &cluster {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH);
+            let mut others = verdict::findings(cluster, now.unwrap_or_default().as_secs_f64());
+            others.retain(|it| findings.is_empty() || it.tone != Tone::Good);
+            findings.extend(others);
+        } else if findings.is_empty() {
+            let mistakes = [
+                Kind::InvalidArgument,
+                Kind::Unauthenticated,
+                Kind::PermissionDenied,
+            ];
+            if let Some(mistake) = failures.iter().find(|it| mistakes.contains(&it.kind)) {
+                return Err(mistake.clone());
             }
-            Err(failures) => failures,
-        };
-        let mistakes = [
-            Kind::InvalidArgument,
-            Kind::Unauthenticated,
-            Kind::PermissionDenied,
-        ];
-        match failures.iter().find(|it| mistakes.contains(&it.kind)) {
-            Some(mistake) => Err(mistake.clone()),
-            None => Ok(Report {
-                findings: vec![verdict::without_status(&failures)],
-                cluster: None,
-            }),
+            findings.push(verdict::without_status(&failures));
         }
+        Ok(Report { findings, cluster })
     }
 
     /// Whether all is known to be well.

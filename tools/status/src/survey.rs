@@ -21,23 +21,25 @@ struct Visit {
     metrics: Option<Metrics>,
 }
 
-/// Returns the cluster, or why each endpoint told no status.
-pub(crate) async fn survey(options: &ConnectOptions) -> Result<Cluster, Vec<Error>> {
+/// Returns the cluster if any endpoint told its status, and why each other address did not.
+pub(crate) async fn survey(options: &ConnectOptions) -> (Option<Cluster>, Vec<Error>) {
     if options.wait_for_server {
         // One member is enough. If none starts, the visits tell why.
         let _unreachable = Client::connect(options.clone()).await;
     }
-    let (mut visits, failures) = visit_all(&options.endpoints, options).await;
+    let (mut visits, mut failures) = visit_all(&options.endpoints, options).await;
     // The endpoints may also name the standby of a cluster.
     visits.sort_by_key(|it| (it.listed.is_none(), it.status.role != Role::Primary));
     let Some(first) = visits.first() else {
-        return Err(failures);
+        return (None, failures);
     };
     let (status, listed) = (first.status.clone(), first.members());
     let missing = listed.iter().filter(|it| find(&visits, it.id).is_none());
     let urls = missing.flat_map(|member| member.client_urls.iter().cloned());
     let urls = Vec::from_iter(urls.filter(|url| is_worth_a_call(url, &options.endpoints)));
-    visits.extend(visit_all(&urls, options).await.0);
+    let (more, failed) = visit_all(&urls, options).await;
+    visits.extend(more);
+    failures.extend(failed);
     visits.retain(|visit| listed.iter().any(|member| member.id == visit.id()));
 
     let leader = find(&visits, status.answer.leader).map_or(&status, |it| &it.status);
@@ -48,7 +50,7 @@ pub(crate) async fn survey(options: &ConnectOptions) -> Result<Cluster, Vec<Erro
     let mut members = Vec::from_iter(listed.into_iter().map(describe));
     members.sort_by(|a, b| a.name.cmp(&b.name));
     let status = visits.first().map_or(status, |it| it.status.clone());
-    Ok(Cluster { status, members })
+    (Some(Cluster { status, members }), failures)
 }
 
 /// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
