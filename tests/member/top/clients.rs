@@ -9,8 +9,9 @@ use keystead_proto::etcdserverpb::{
     AuthenticateRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
     WatchCancelRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use keystead_tests::{Cluster, Kind, Server, Unary as _, eventually, post};
+use keystead_tests::{Cluster, Kind, Server, Unary as _, eventually, keystead, post};
 use serde_json::{Value, json};
+use tokio::process::Command;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Streaming};
 
@@ -246,4 +247,40 @@ async fn on_etcd_the_command_says_what_is_missing() {
         let error = run(&etcd, line).await.expect_err(line);
         assert!(error.contains("etcd or an older Keystead"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn of_a_primary_and_its_standby_the_primary_is_shown() {
+    let primary = start(&[]).await;
+    let source = format!("--standby-of=http://{}", primary.address());
+    let flags = [source.as_str(), "--quota-backend-bytes=8388608"];
+    let mut standby = Server::prepare(Kind::Keystead, &flags, &[]).expect("it is built");
+    standby.launch();
+    eventually("a standby", async || {
+        run(&standby, "status")
+            .await
+            .ok()
+            .filter(|it| it.contains("standby follows"))
+    })
+    .await;
+    // Addresses are tried in the order of their texts, so the standby's comes first.
+    let both = format!(
+        "--endpoints=http://localhost:{},http://{}",
+        primary.address().port(),
+        standby.address()
+    );
+    let quota = |sample: Value| sample["space"]["quota_bytes"].as_u64().expect("a quota");
+    assert_eq!(quota(sample(&standby, "top").await), 8_388_608);
+    let output = Command::new(keystead())
+        .args([
+            "top",
+            "-w=json",
+            "--command-timeout=60s",
+            "--dial-timeout=30s",
+            &both,
+        ])
+        .output()
+        .await;
+    let seen = serde_json::from_slice(&output.expect("the program can be started").stdout);
+    assert_ne!(quota(seen.expect("JSON")), 8_388_608);
 }

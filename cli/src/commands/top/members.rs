@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use futures::future::join_all;
 use keystead_client::relay::Relay;
 use keystead_client::{CallOptions, Client, ConnectOptions, Kind};
+use keystead_status::{Role, Status, may_call};
 use prost::Message;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -24,6 +25,7 @@ pub(super) struct Members<'a> {
 /// A member, and its client or why there is none.
 pub(super) struct Member {
     pub(super) name: String,
+    pub(super) is_learner: bool,
     client: Result<Client, Failure>,
 }
 
@@ -57,9 +59,7 @@ impl<'a> Members<'a> {
         listed.sort_by(|a, b| a.name.cmp(&b.name));
         let find = |asked: &Asked, id| {
             let mut answered = asked.values().flatten();
-            answered
-                .find(|(found, _)| *found == id)
-                .map(|(_, client)| client.clone())
+            answered.find(|it| it.id == id).map(|it| it.client.clone())
         };
         let unfound = listed
             .iter()
@@ -81,6 +81,7 @@ impl<'a> Members<'a> {
             });
             Member {
                 name: member.name,
+                is_learner: member.is_learner,
                 client,
             }
         });
@@ -93,7 +94,12 @@ impl<'a> Members<'a> {
         let answers = clients.into_iter().map(async |client| {
             let client = client?;
             client.ready().await?;
-            Ok((client.status().await?.header.member_id, client))
+            let status = Status::from(client.status().await?);
+            Ok(Found {
+                id: status.answer.header.member_id,
+                role: status.role,
+                client,
+            })
         });
         addresses.into_iter().zip(join_all(answers).await).collect()
     }
@@ -118,15 +124,25 @@ impl<'a> Members<'a> {
     }
 }
 
-/// For each address, the id of the member there and a client for it.
-type Asked = BTreeMap<String, Result<(u64, Client), Failure>>;
+type Asked = BTreeMap<String, Result<Found, Failure>>;
+
+/// The member at an address.
+#[derive(Clone)]
+struct Found {
+    id: u64,
+    role: Role,
+    client: Client,
+}
 
 /// Reads the member list at one of the addresses. A further connection would be among those that `top` shows or closes.
 async fn list(asked: &Asked) -> Result<Vec<keystead_client::Member>> {
+    let mut outcomes = Vec::from_iter(asked.values());
+    // The endpoints may also name the standby of a cluster.
+    outcomes.sort_by_key(|it| it.as_ref().is_ok_and(|found| found.role != Role::Primary));
     let mut last = Failure::new("no endpoint is given");
-    for outcome in asked.values() {
+    for outcome in outcomes {
         last = match outcome {
-            Ok((_, client)) => match client.members_of_one().await {
+            Ok(found) => match found.client.members_of_one().await {
                 Ok(list) => return Ok(list.members),
                 Err(error) => error.into(),
             },
@@ -135,13 +151,6 @@ async fn list(asked: &Asked) -> Result<Vec<keystead_client::Member>> {
     }
     let plain = || CommandError::new(Exit::Error, last.message);
     Err(last.error.map_or_else(plain, CommandError::from))
-}
-
-/// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
-/// socket file is not on this machine.
-fn may_call(url: &str, given: &[String]) -> bool {
-    let is_encrypted = |url: &str| url.to_ascii_lowercase().starts_with("https://");
-    is_encrypted(url) || (url.starts_with("http://") && !given.iter().any(|it| is_encrypted(it)))
 }
 
 impl Member {

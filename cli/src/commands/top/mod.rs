@@ -5,6 +5,7 @@ mod members;
 mod sums;
 
 use std::ffi::OsString;
+use std::mem;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -15,6 +16,7 @@ use keystead_proto::top::{LoadRequest, SpaceRequest, SpaceResponse};
 use crate::command_error::Result;
 use crate::context::{Context, bytes};
 use crate::duration;
+use crate::output::Printer;
 use crate::output::top::{Sample, Space};
 use crate::terminal::report;
 use disconnect::Disconnect;
@@ -69,39 +71,61 @@ impl Top {
         if let Some(Action::Disconnect(disconnect)) = self.action {
             return disconnect.run(&context, &members.find().await?).await;
         }
-        let is_live = context.printer.is_interactive() && !self.once;
-        let mut sample = self.sample(&mut members, !is_live).await?;
-        if !is_live {
-            return context.printer.print_top(&sample, self.limit);
+        if self.once || !context.printer.is_interactive() {
+            return self
+                .print_once(&context.printer, &members.find().await?)
+                .await;
         }
+        let mut sample = self.sample(&mut members).await?;
         loop {
             context.printer.redraw_top(&sample, self.limit)?;
             tokio::time::sleep(self.interval.max(MIN_INTERVAL)).await;
-            sample = match self.sample(&mut members, false).await {
+            sample = match self.sample(&mut members).await {
                 Ok(next) => next.with_space_of(sample),
                 Err(error) => Sample::failed(error.message()),
             };
         }
     }
 
-    async fn sample(&self, members: &mut Members<'_>, awaits_space: bool) -> Result<Sample> {
+    /// People get the load first, because a large store that is not in the system's cache is slow to measure.
+    async fn print_once(&self, printer: &Printer, members: &[Member]) -> Result<()> {
+        let (mut sample, measuring) = self.load(members).await?;
+        if printer.prints_top_in_parts() {
+            printer.print_top(&mem::take(&mut sample), self.limit)?;
+        }
+        self.add_space(&mut sample, measuring, true).await;
+        printer.print_top(&sample, self.limit)
+    }
+
+    /// Does not wait for a measurement to end.
+    async fn sample(&self, members: &mut Members<'_>) -> Result<Sample> {
         let members = members.find().await?;
+        let (mut sample, measuring) = self.load(&members).await?;
+        self.add_space(&mut sample, measuring, false).await;
+        Ok(sample)
+    }
+
+    /// Returns a sample without the space, and the member that is to measure it.
+    async fn load<'a>(&self, members: &'a [Member]) -> Result<(Sample, Option<&'a Member>)> {
         let request = LoadRequest {
             by_connection: self.connections,
         };
         let loads = join_all(members.iter().map(|member| member.read(LOAD, &request)));
-        let Answers { answered, missing } = Answers::of(&members, loads.await)?;
+        let Answers { answered, missing } = Answers::of(members, loads.await)?;
         let mut sample = sums::add_up(&answered, self.sort);
         sample.missing = missing;
-        // All members have the same keys and history.
-        if let Some((member, _)) = answered.first() {
-            let prefix = bytes(&self.prefix);
-            match measure(member, prefix.clone(), awaits_space).await {
-                Ok(measured) => sample.space = Some(Space { prefix, measured }),
-                Err(cause) => sample.missing.push(cause),
-            }
+        // All members have the same keys and history, but a learner may not have received them yet.
+        let candidates = answered.iter().map(|(member, _)| *member);
+        Ok((sample, candidates.min_by_key(|member| member.is_learner)))
+    }
+
+    async fn add_space(&self, sample: &mut Sample, member: Option<&Member>, until_done: bool) {
+        let Some(member) = member else { return };
+        let prefix = bytes(&self.prefix);
+        match measure(member, prefix.clone(), until_done).await {
+            Ok(measured) => sample.space = Some(Space { prefix, measured }),
+            Err(cause) => sample.missing.push(cause),
         }
-        Ok(sample)
     }
 }
 
@@ -123,7 +147,7 @@ async fn measure(
         if space.done || !until_done {
             return Ok(space);
         }
-        if !std::mem::replace(&mut was_reported, true) {
+        if !mem::replace(&mut was_reported, true) {
             report(&format!("{} is measuring the store", member.name));
         }
     }

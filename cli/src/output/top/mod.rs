@@ -107,6 +107,11 @@ impl Printer {
         }
     }
 
+    /// Whether the load and the space may be printed one after the other, as two samples.
+    pub fn prints_top_in_parts(&self) -> bool {
+        self.format != Format::Json
+    }
+
     /// Prints a sample with at most `limit` rows in each table.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 
 use anstyle::{AnsiColor, Style};
 use keystead_proto::top::Usage;
+use keystead_status::percent;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use super::{ClientRates, PathRates, Sample, Space, name};
@@ -20,19 +21,22 @@ pub(super) struct Line {
 pub(super) fn lines(sample: &Sample, rows: usize, as_hex: bool) -> Vec<Line> {
     let missing = sample.missing.iter();
     let mut lines = Vec::from_iter(missing.map(|it| line(WARNING, name(it.as_bytes(), false))));
-    if sample.members.is_empty() {
-        return lines;
+    if !sample.members.is_empty() {
+        lines.insert(0, line(Style::new(), summary(sample)));
+        lines.extend(load_lines(sample, rows, as_hex));
     }
-    lines.insert(0, line(Style::new(), summary(sample)));
+    if let Some(space) = &sample.space {
+        lines.extend(space_lines(space, rows, as_hex));
+    }
+    lines
+}
+
+fn load_lines(sample: &Sample, rows: usize, as_hex: bool) -> Vec<Line> {
     let heads = [
         "CALLS/S", "ERR/S", "IN/S", "OUT/S", "WATCHES", "LEASES", "CONNS", "ADDRESS", "USER",
         "PROGRAM",
     ];
-    lines.extend(table(
-        heads,
-        7,
-        sample.clients.iter().take(rows).map(client_row),
-    ));
+    let mut lines = table(heads, 7, sample.clients.iter().take(rows).map(client_row));
     if !sample.paths.is_empty() {
         let paths = sample
             .paths
@@ -44,9 +48,6 @@ pub(super) fn lines(sample: &Sample, rows: usize, as_hex: bool) -> Vec<Line> {
             3,
             paths,
         ));
-    }
-    if let Some(space) = &sample.space {
-        lines.extend(space_lines(space, rows, as_hex));
     }
     lines
 }
@@ -103,8 +104,9 @@ fn path_row(path: &PathRates, as_hex: bool) -> [String; 4] {
 fn space_lines(Space { prefix, measured }: &Space, rows: usize, as_hex: bool) -> Vec<Line> {
     let total = measured.total.clone().unwrap_or_default();
     let mut store = format!("The store uses {}", size(measured.used_bytes));
-    if let Some(percent) = (100 * measured.used_bytes).checked_div(measured.quota_bytes) {
-        store += &format!(" of {} ({percent}%)", size(measured.quota_bytes));
+    if measured.quota_bytes > 0 {
+        let share = percent(measured.used_bytes as f64 / measured.quota_bytes as f64);
+        store += &format!(" of {} ({share})", size(measured.quota_bytes));
     }
     let all = match prefix.is_empty() {
         true => "(all keys)".to_owned(),
@@ -131,8 +133,9 @@ fn label(usage: &Usage, as_hex: bool) -> String {
     if usage.mostly.is_empty() {
         return path;
     }
-    let percent = 100 * usage.mostly_bytes / (usage.current_bytes + usage.history_bytes).max(1);
-    format!("{path}  ({percent}% in {})", name(&usage.mostly, as_hex))
+    let bytes = (usage.current_bytes + usage.history_bytes).max(1);
+    let share = percent(usage.mostly_bytes as f64 / bytes as f64);
+    format!("{path}  ({share} in {})", name(&usage.mostly, as_hex))
 }
 
 fn usage_row(usage: &Usage, label: String) -> [String; 5] {
