@@ -26,6 +26,8 @@ pub struct Greeting {
     data_dir: PathBuf,
     /// Whether the member may have to wait for others before it serves clients.
     has_peers: bool,
+    /// Whether its cluster was running before it.
+    joins: bool,
     /// Whether the member has a source, so that it may refuse writes.
     has_source: bool,
     /// How each address for clients is encrypted, in their order.
@@ -79,6 +81,7 @@ impl Greeting {
             name: config.name.clone(),
             data_dir: absolute(&config.data_dir),
             has_peers: others.count() > 0 || config.discovery.is_some(),
+            joins: config.joins,
             has_source: config.replicator.is_some(),
             encryption: encryption.map(|listen| listen.encryption).collect(),
             tls_options: config
@@ -93,12 +96,16 @@ impl Greeting {
 
     /// Says why nothing happens yet, if the member waits for others.
     pub fn print_start(&self) {
-        if self.has_peers {
-            print(&format!(
-                "Starting member {}. A new cluster serves clients as soon as most of its members run.",
-                self.name
-            ));
+        if let Some(cause) = self.cause_of_wait() {
+            print(&format!("Starting member {}. {cause}", self.name));
         }
+    }
+
+    fn cause_of_wait(&self) -> Option<&'static str> {
+        self.has_peers.then_some(match self.joins {
+            true => "It serves clients as soon as it has caught up with its cluster.",
+            false => "A new cluster serves clients as soon as most of its members run.",
+        })
     }
 
     /// Prints the greeting of a member that serves clients at `addresses`.
@@ -344,16 +351,19 @@ mod tests {
 
     #[test]
     fn only_members_of_a_cluster_tell_that_they_may_wait() {
-        let waits = |initial_cluster: Option<&str>| {
+        let cause = |initial_cluster: Option<&str>, joins| {
             let config = Config {
                 name: "m1".to_owned(),
                 initial_cluster: initial_cluster.map(str::to_owned),
+                joins,
                 ..Config::default()
             };
-            in_terminal(&config).has_peers
+            in_terminal(&config).cause_of_wait()
         };
-        assert!(!waits(None));
-        assert!(!waits(Some("m1=http://a:1,m1=http://a:2")));
-        assert!(waits(Some("m1=http://a:1,m2=http://b:1")));
+        assert_eq!(cause(None, false), None);
+        assert_eq!(cause(Some("m1=http://a:1,m1=http://a:2"), false), None);
+        let two = Some("m1=http://a:1,m2=http://b:1");
+        assert!(cause(two, false).is_some_and(|it| it.contains("new cluster")));
+        assert!(cause(two, true).is_some_and(|it| it.contains("caught up")));
     }
 }
