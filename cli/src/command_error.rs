@@ -22,7 +22,7 @@ const LEARNER: &str = "etcdserver: rpc not supported for learner";
 const NO_LEADER: &str = "etcdserver: no leader";
 /// Part of the message for a call that the alarm CORRUPT has stopped.
 const CORRUPT: &str = "etcdserver: corrupt cluster";
-/// The endpoint of a user who has named none.
+/// The endpoint that commands use if no option or variable names one.
 pub const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 
 /// The exit codes. Those up to 6 and 128 are etcdctl's.

@@ -1,4 +1,4 @@
-//! Logs who has changed users, roles and members, who has disconnected clients, and whose login has failed. The member that
+//! Logs changes of users, roles and members, disconnections and failed logins, each with the caller's name. The member that
 //! got the call writes the line. No line has a password or its hash.
 
 use bytes::Bytes;

@@ -148,7 +148,7 @@ impl Authority {
     }
 }
 
-/// Checks how long a certificate is to be valid.
+/// Checks that the requested validity of a certificate is within the allowed range.
 ///
 /// # Errors
 /// [`Error::Validity`].

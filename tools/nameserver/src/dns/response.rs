@@ -49,8 +49,8 @@ pub(super) fn record_limit(request: &Request) -> usize {
     too_many
 }
 
-/// The room for aliases and addresses. An ordinary query gets a part of a large service, because a truncated response
-/// is lost on many paths. A client that uses TCP or offers more room than a forwarder gets all.
+/// The room for aliases and addresses. An ordinary query gets a part of a large service, because many resolvers drop a
+/// truncated response. A client gets all addresses if it uses TCP, or offers a larger UDP size than forwarders do.
 pub(super) fn address_room_bytes(request: &Request) -> usize {
     if limit_bytes(request) > FORWARDER_BYTES {
         return usize::MAX;
