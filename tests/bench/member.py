@@ -15,6 +15,15 @@ QUOTA_BYTES = 8 << 30
 STOP_TIMEOUT_SECS = 300
 
 
+def built(name: str, variable: str) -> str:
+    """The path of one of our programs, which the environment may set."""
+    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+    program = Path(os.environ.get(variable, target / "release" / name))
+    if not program.exists():
+        sys.exit(f"{program} is missing; run: cargo build --release -p {name}")
+    return str(program)
+
+
 def build_oracle() -> Path:
     """Returns the directory with etcd's programs. Ends the script as skipped if they cannot be had."""
     built = subprocess.run([ROOT / "tests/oracle/build"], stdout=subprocess.PIPE, text=True)

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -12,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from member import QUOTA_BYTES, ROOT, Member, build_oracle, peer_urls
+from member import QUOTA_BYTES, Member, build_oracle, built, peer_urls
 
 # What keystead-bench prints.
 Report = dict[str, Any]
@@ -20,15 +19,6 @@ Report = dict[str, Any]
 LEADER_TIMEOUT_SECS = 60
 # The time in which a load that runs beside other work connects and warms up.
 HEAD_START_SECS = 1
-
-
-def built(name: str, variable: str) -> str:
-    """The path of one of our programs, which the environment may set."""
-    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
-    program = Path(os.environ.get(variable, target / "dist" / name))
-    if not program.exists():
-        sys.exit(f"{program} is missing; run: cargo build --profile dist -p keystead -p keystead-bench")
-    return str(program)
 
 
 def commands(with_etcd: bool = True) -> dict[str, list[str]]:

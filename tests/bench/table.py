@@ -1,22 +1,32 @@
 """Figures, and their tables in the form of docs/performance.md."""
 
+import dataclasses
+import statistics
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+
+# A larger ratio says more about the workload's size than about the servers.
+LARGEST_RATIO = 100
 
 
 @dataclass
 class Figure:
-    """One cell of a table, with the title of its row. Less is better."""
+    """One cell of a table, with the title of its row."""
 
     title: str
     value: float
     unit: str = ""
+    more_is_better: bool = False
 
     def __str__(self) -> str:
         is_whole = self.value >= 100 or isinstance(self.value, int)
         digits = 0 if is_whole else 1 if self.value >= 10 else 2
         return f"{self.value:,.{digits}f} {self.unit}".strip()
+
+
+# Columns that have the same rows, by their heads.
+Columns = dict[str, list[Figure]]
 
 
 def collect(column: str, figures: Iterable[Figure]) -> list[Figure]:
@@ -28,14 +38,37 @@ def collect(column: str, figures: Iterable[Figure]) -> list[Figure]:
     return collected
 
 
-def print_table(columns: dict[str, list[Figure]]) -> None:
-    """Prints columns that have the same rows. Those of etcd and Keystead get a third with their ratio."""
+def in_rounds(rounds: int, names: Iterable[str], measure: Callable[[str], Iterable[Figure]]) -> Columns:
+    """The medians of each column. Columns take turns, so that changes of the machine's speed affect all of them."""
+    measured: dict[str, list[list[Figure]]] = {name: [] for name in names}
+    for _ in range(rounds):
+        for name, runs in measured.items():
+            runs.append(collect(name, measure(name)))
+    return {name: [median(row) for row in zip(*runs, strict=True)] for name, runs in measured.items()}
+
+
+def median(row: tuple[Figure, ...]) -> Figure:
+    return dataclasses.replace(row[0], value=statistics.median(figure.value for figure in row))
+
+
+def print_table(columns: Columns) -> None:
+    """Columns of etcd and Keystead get a third with their ratio."""
     has_ratio = list(columns) == ["etcd", "Keystead"]
     heads = [*columns, "ratio"] if has_ratio else list(columns)
     print("| | " + " | ".join(heads) + " |\n|---|" + "---|" * len(heads))
     for row in zip(*columns.values(), strict=True):
         cells = [row[0].title, *map(str, row)]
         if has_ratio:
-            cells.append(f"{row[0].value / row[1].value:,.1f}x" if row[1].value else "")
+            cells.append(ratio(*row))
         print("| " + " | ".join(cells) + " |")
     print(flush=True)
+
+
+def ratio(peer: Figure, ours: Figure) -> str:
+    """How many times better `ours` is, to two digits."""
+    if not (peer.value and ours.value):
+        return ""
+    times = ours.value / peer.value if ours.more_is_better else peer.value / ours.value
+    if times > LARGEST_RATIO:
+        return f"over {LARGEST_RATIO}x"
+    return f"{times:.0f}x" if times >= 10 else f"{times:.1f}x"
