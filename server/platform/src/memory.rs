@@ -6,6 +6,8 @@ use crate::os;
 
 /// Above a flush transaction of large rows, which LMDB allocates row by row and frees at its commit.
 const REUSED_BYTES: usize = 8 << 20;
+/// glibc never raises its limit for the free end of a heap above this.
+const LARGEST_REUSED_BYTES: usize = 64 << 20;
 
 /// The memory that this process may use: the machine's, or the limit of its container if that is lower.
 pub fn memory_bytes() -> u64 {
@@ -41,6 +43,34 @@ pub fn limit_heaps(heaps: usize) {
 /// allocators this function has no effect.
 pub fn reuse_freed_memory() {
     drop(black_box(Vec::<u8>::with_capacity(REUSED_BYTES)));
+}
+
+/// Returns the freed memory of all heaps to the system, except that at the end of a thread's heap.
+///
+/// Threads that allocate wait meanwhile, for a time that grows with the number of free blocks. With other allocators than
+/// glibc's this function has no effect.
+pub fn trim_heaps() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the call takes no pointer, and locks the allocator.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
+/// Returns the freed memory at the end of this thread's heap to the system. Call it before a thread ends.
+///
+/// glibc keeps the heap for a later thread. It shortens a heap only when the free part at its end exceeds the limit of
+/// [`reuse_freed_memory`], so this function exceeds it with blocks that it never touches.
+pub fn trim_heap_of_thread() {
+    const BLOCK_BYTES: usize = REUSED_BYTES / 2;
+    if cfg!(target_env = "gnu") {
+        let mut blocks: [Vec<u8>; LARGEST_REUSED_BYTES / BLOCK_BYTES] = Default::default();
+        for block in &mut blocks {
+            // If there is no address space for them, the heap stays as it is.
+            block.try_reserve_exact(BLOCK_BYTES).ok();
+        }
+        drop(black_box(blocks));
+    }
 }
 
 #[cfg(all(test, target_os = "linux", target_env = "gnu"))]

@@ -24,7 +24,7 @@ use tokio::time::MissedTickBehavior;
 use super::apply_observer::ApplyObserver;
 use super::header::Headers;
 use super::local_member::LocalMember;
-use super::open_files;
+use super::{memory, open_files};
 use crate::auth::{self, DeletedUsers, Passwords, PeerPort, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::certificates::Certificates;
@@ -51,8 +51,6 @@ use crate::{compactor, corruption};
 const DRAIN: Duration = Duration::from_secs(2);
 /// By how much the first segment of a log is smaller than the largest, so that a new member needs little disk space.
 const FIRST_SEGMENT_PART: u64 = 64;
-/// The allocator gets one heap for this much of the memory budget.
-const BUDGET_PER_HEAP_BYTES: usize = 128 << 20;
 /// How often to remove expired tokens.
 const SWEEP: Duration = Duration::from_secs(1);
 /// The protocols that clients can choose over TLS, the preferred one first.
@@ -148,7 +146,7 @@ impl RunningMember {
         mut config: Config,
         mut interrupted: watch::Receiver<bool>,
     ) -> Result<Self, StartError> {
-        let budget = plan_memory(&mut config);
+        let budget = memory::plan(&mut config);
         for certificate in &config.self_signed {
             let made = certificate.ensure();
             made.map_err(|error| StartError::Tls("the generated certificate", error))?;
@@ -337,17 +335,6 @@ async fn prepare_cluster(member: &LocalMember) -> Result<(), StartError> {
     secured.map_err(StartError::RequiredAuth)
 }
 
-/// Fits the configuration and the allocator to the memory that the member may use.
-fn plan_memory(config: &mut Config) -> Budget {
-    let memory_bytes = keystead_platform::memory_bytes();
-    config.fit_to_memory(memory_bytes);
-    let budget_bytes = config.memory_budget_bytes;
-    tracing::info!(budget_bytes, memory_bytes, "the memory budget");
-    keystead_platform::limit_heaps(budget_bytes / BUDGET_PER_HEAP_BYTES);
-    keystead_platform::reuse_freed_memory();
-    Budget::new(budget_bytes, config.max_message_bytes())
-}
-
 fn listen(config: &Config, addresses: &[Listen], flag: &'static str) -> Result<Bound, StartError> {
     bind(addresses, config.share_ports).map_err(|(address, error)| StartError::Listen {
         address,
@@ -407,6 +394,7 @@ fn start_background(
         compactor::run(member.clone()).boxed(),
         history_warning::run(member.clone()).boxed(),
         member.load.clone().run().boxed(),
+        memory::trim().boxed(),
         async move { corruption::run(&member).await }.boxed(),
     ];
     let run = async move {

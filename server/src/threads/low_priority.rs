@@ -4,7 +4,7 @@
 use std::panic::resume_unwind;
 use std::thread;
 
-use keystead_platform::lower_priority;
+use keystead_platform::{lower_priority, trim_heap_of_thread};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 /// Like tokio's `spawn_blocking`, whose limit also applies here. The work runs on a thread of its
@@ -15,7 +15,9 @@ pub(crate) fn spawn_low_priority<T: Send + 'static>(
     spawn_blocking(move || {
         let worker = thread::spawn(move || {
             lower_priority();
-            work()
+            let result = work();
+            trim_heap_of_thread();
+            result
         });
         worker.join().unwrap_or_else(|panic| resume_unwind(panic))
     })

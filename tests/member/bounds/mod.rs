@@ -2,6 +2,7 @@
 //! pauses, hundreds of idle connections.
 
 mod budget;
+mod bursts;
 mod connections;
 mod container;
 mod writers;

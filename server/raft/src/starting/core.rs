@@ -99,7 +99,9 @@ pub(crate) async fn start(core: Core) -> Result<Running, StartError> {
         let task = tokio::task::spawn_local(core.run(started, stopped));
         return running(has_started, stop, Worker::Task(task)).await;
     }
-    let run = move || match Builder::new_current_thread().enable_all().build() {
+    let mut builder = Builder::new_current_thread();
+    builder.on_thread_stop(keystead_platform::trim_heap_of_thread);
+    let run = move || match builder.enable_all().build() {
         Ok(runtime) => {
             runtime.block_on(core.run(started, stopped));
             runtime.shutdown_timeout(LAST_ASIDES);

@@ -1,0 +1,38 @@
+//! Fits the member to the memory that it may use, and returns to the system what a burst has taken.
+
+use std::time::{Duration, Instant};
+
+use tokio::task::spawn_blocking;
+
+use crate::budget::Budget;
+use crate::config::Config;
+
+/// The allocator gets one heap for this much of the memory budget.
+const BUDGET_PER_HEAP_BYTES: usize = 128 << 20;
+/// How long freed memory stays ready for reuse. Taking it from the system again costs a page fault for each page.
+const TRIM_INTERVAL: Duration = Duration::from_secs(10);
+/// Trimming delays allocations, so the pause after it is at least this many times as long.
+const PAUSE_PER_TRIM: u32 = 100;
+
+/// Fits the configuration and the allocator to the memory that the member may use.
+pub(super) fn plan(config: &mut Config) -> Budget {
+    let memory_bytes = keystead_platform::memory_bytes();
+    config.fit_to_memory(memory_bytes);
+    let budget_bytes = config.memory_budget_bytes;
+    tracing::info!(budget_bytes, memory_bytes, "the memory budget");
+    keystead_platform::limit_heaps(budget_bytes / BUDGET_PER_HEAP_BYTES);
+    keystead_platform::reuse_freed_memory();
+    Budget::new(budget_bytes, config.max_message_bytes())
+}
+
+/// Returns freed memory to the system from time to time. Runs until it is dropped.
+pub(super) async fn trim() {
+    let mut took = Duration::ZERO;
+    loop {
+        tokio::time::sleep(TRIM_INTERVAL.max(took * PAUSE_PER_TRIM)).await;
+        let began = Instant::now();
+        // Leases must not wait for it. This fails only when the member stops.
+        spawn_blocking(keystead_platform::trim_heaps).await.ok();
+        took = began.elapsed();
+    }
+}
