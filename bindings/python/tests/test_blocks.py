@@ -135,3 +135,11 @@ async def test_a_lock_that_arrives_together_with_a_cancellation_is_released(othe
         taking.throw(asyncio.CancelledError())
     until(lambda: other.locks() == [], "release")
     assert kept.traceback
+
+
+def test_a_block_of_a_free_lock_reads_the_stack_once(other, monkeypatch):
+    reads, frames = [], keystead._blocks._frames
+    monkeypatch.setattr(keystead._blocks, "_frames", lambda: reads.append(1) or frames())
+    with other.lock("x"):
+        pass
+    assert len(reads) == 1

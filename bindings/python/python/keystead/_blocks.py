@@ -43,6 +43,11 @@ def runner() -> Any:
     return threading.current_thread()
 
 
+def scheduler() -> int:
+    """Identifies what a blocking call would stop: the running event loop, or else the caller's thread."""
+    return id(asyncio._get_running_loop() or runner())
+
+
 class Site:
     """Where the program calls the client right now."""
 
@@ -54,8 +59,7 @@ class Site:
         self._calls = {(id(frame), id(frame.f_code)): (frame.f_code, frame.f_lasti) for frame in frames}
         self.place = _place(frames)
         self.runner = weakref.ref(runner())
-        # What a blocking call here would stop.
-        self.scheduler = id(asyncio._get_running_loop() or runner())
+        self.scheduler = scheduler()
 
     def still_runs(self) -> bool:
         """Whether the function that made this call has not returned. A task or a green thread counts as one function."""

@@ -5,7 +5,7 @@ import weakref
 from collections.abc import Hashable
 from typing import Any, NamedTuple
 
-from ._blocks import Site
+from ._blocks import Site, scheduler
 from ._errors import Deadlock
 from ._native import Call
 
@@ -34,7 +34,7 @@ class Claim:
         self, demand: Demand, native: Any, site: Site, *, in_block: bool = False, scoped: bool = False
     ) -> None:
         self.units, self.native, self.site, self.in_block, self.scoped = demand.units, native, site, in_block, scoped
-        self._peers = _claims.setdefault(_key(demand, site), set())
+        self._peers = _claims.setdefault(_key(demand, site.scheduler), set())
         self._reference = weakref.ref(self, self._peers.discard)
         self._peers.add(self._reference)
 
@@ -46,8 +46,8 @@ class Claim:
 _claims: weakref.WeakValueDictionary[Hashable, set[weakref.ref[Claim]]] = weakref.WeakValueDictionary()
 
 
-def _key(demand: Demand, site: Site) -> Hashable:
-    return demand.kind, demand.key_space, demand.name, site.scheduler
+def _key(demand: Demand, scheduler: int) -> Hashable:
+    return demand.kind, demand.key_space, demand.name, scheduler
 
 
 class Suspicion:
@@ -79,13 +79,15 @@ def suspect(demand: Demand, *, blocking: bool) -> Suspicion | None:
     """Checks whether the caller's own claims keep a lock from it. A `blocking` caller also keeps the other tasks of its
     event loop from ending their blocks. Sends nothing.
     """
+    # Another thread may withdraw a claim. Without the GIL, copying a set is atomic and iterating over it is not.
+    claims = [claim for reference in _claims.get(_key(demand, scheduler()), set()).copy() if (claim := reference())]
+    if not claims:
+        return None
     site = Site()
 
     def waits_for_caller(claim: Claim) -> bool:
         return site.follows(claim.site) if claim.site.runner == site.runner else blocking and claim.scoped
 
-    # Another thread may withdraw a claim. Without the GIL, copying a set is atomic and iterating over it is not.
-    claims = [claim for reference in _claims.get(_key(demand, site), set()).copy() if (claim := reference())]
     own = [claim for claim in claims if waits_for_caller(claim) and claim.native.state[0] != "lost"]
     return Suspicion(demand, site, own) if _exclude(own, demand) else None
 

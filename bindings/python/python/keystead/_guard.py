@@ -109,7 +109,10 @@ class GuardVerbs(Kept):
 
     def _begin_block(self, site, *, scoped=True):
         """Notes that the function at `site` must release the lock."""
-        self._claim = Claim(self._demand, self._native, site, in_block=True, scoped=scoped)
+        if site is self._claim.site:
+            self._claim.in_block, self._claim.scoped = True, scoped
+        else:
+            self._claim = Claim(self._demand, self._native, site, in_block=True, scoped=scoped)
 
     def _dropped(self):
         return f"the {self._demand.kind} {self._demand.name!r} is released" if self.held else None

@@ -161,8 +161,9 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
         return super().__call__(function)
 
     def __enter__(self) -> Guard:
-        site = Site()
         guard = self.lock()
+        # Reading the stack is the dearest step in Python, so the block shares the site of its acquisition.
+        site = guard._claim.site
         try:
             guard._begin_block(site)
             self._holds.begin(site, guard)
