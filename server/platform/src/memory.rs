@@ -1,6 +1,7 @@
 //! The memory that this process may use, and what the system's allocator keeps of it for reuse.
 
 use std::hint::black_box;
+use std::thread;
 
 use crate::os;
 
@@ -8,6 +9,10 @@ use crate::os;
 const REUSED_BYTES: usize = 8 << 20;
 /// glibc never raises its limit for the free end of a heap above this.
 const LARGEST_REUSED_BYTES: usize = 64 << 20;
+/// glibc creates at most this many heaps for each core.
+const HEAPS_PER_CORE: usize = 8;
+/// A member has about this many threads that end: its readers, and a few others.
+const TRIMMED_HEAPS: usize = 40;
 
 /// The memory that this process may use: the machine's, or the limit of its container if that is lower.
 pub fn memory_bytes() -> u64 {
@@ -23,16 +28,19 @@ pub fn memory_bytes() -> u64 {
 /// glibc creates up to eight heaps for each core, and what is freed in one serves no other. So each heap could keep as much
 /// as the whole process needs at once. The operator's own setting stays, and other allocators are not affected.
 pub fn limit_heaps(heaps: usize) {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let is_tuned = std::env::var_os("MALLOC_ARENA_MAX").is_some()
         || std::env::var("GLIBC_TUNABLES").is_ok_and(|it| it.contains("arena_max"));
-    if heaps < 8 * cores && !is_tuned {
+    if heaps < HEAPS_PER_CORE * cores() && !is_tuned {
         #[cfg(target_env = "gnu")]
         // SAFETY: the call takes no pointer, and locks the allocator.
         unsafe {
             libc::mallopt(libc::M_ARENA_MAX, heaps.max(1) as libc::c_int);
         }
     }
+}
+
+fn cores() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Makes the allocator reuse up to some megabytes of freed memory in each thread.
@@ -45,15 +53,33 @@ pub fn reuse_freed_memory() {
     drop(black_box(Vec::<u8>::with_capacity(REUSED_BYTES)));
 }
 
-/// Returns the freed memory of all heaps to the system, except that at the end of a thread's heap.
+/// Returns the freed memory of all heaps to the system.
 ///
 /// Threads that allocate wait meanwhile, for a time that grows with the number of free blocks. With other allocators than
 /// glibc's this function has no effect.
 pub fn trim_heaps() {
+    if cfg!(target_env = "gnu") {
+        trim_heaps_of_ended_threads((HEAPS_PER_CORE * cores()).min(TRIMMED_HEAPS));
+    }
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes no pointer, and locks the allocator.
     unsafe {
         libc::malloc_trim(0);
+    }
+}
+
+/// `malloc_trim` leaves the end of each heap, where an answer lies that has outlived its thread. A new thread takes over a
+/// heap that has none, so `count` threads that live at the same time reach as many heaps.
+fn trim_heaps_of_ended_threads(count: usize) {
+    let trim = move || {
+        trim_heap_of_thread();
+        trim_heaps_of_ended_threads(count - 1);
+    };
+    // If the system has no further thread, the other heaps stay as they are.
+    if count > 0
+        && let Ok(thread) = thread::Builder::new().name("trim".into()).spawn(trim)
+    {
+        thread.join().ok();
     }
 }
 

@@ -11,8 +11,9 @@ use crate::config::Config;
 const BUDGET_PER_HEAP_BYTES: usize = 128 << 20;
 /// How long freed memory stays ready for reuse. Taking it from the system again costs a page fault for each page.
 const TRIM_INTERVAL: Duration = Duration::from_secs(10);
-/// Trimming delays allocations, so the pause after it is at least this many times as long.
+/// Trimming delays allocations, so the pause after it is this many times as long, up to a limit.
 const PAUSE_PER_TRIM: u32 = 100;
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 /// Fits the configuration and the allocator to the memory that the member may use.
 pub(super) fn plan(config: &mut Config) -> Budget {
@@ -29,7 +30,7 @@ pub(super) fn plan(config: &mut Config) -> Budget {
 pub(super) async fn trim() {
     let mut took = Duration::ZERO;
     loop {
-        tokio::time::sleep(TRIM_INTERVAL.max(took * PAUSE_PER_TRIM)).await;
+        tokio::time::sleep((took * PAUSE_PER_TRIM).clamp(TRIM_INTERVAL, LONGEST_PAUSE)).await;
         let began = Instant::now();
         // Leases must not wait for it. This fails only when the member stops.
         spawn_blocking(keystead_platform::trim_heaps).await.ok();
