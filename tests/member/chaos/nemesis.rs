@@ -78,7 +78,7 @@ pub enum Fault {
     HoldIncoming,
     /// Holds back all messages from one member.
     HoldOutgoing,
-    /// Stalls the connections to one member's peer port, while its own connections work. The others must serve meanwhile.
+    /// Stalls the connections to one member's peer port, while its own connections work. Keystead's others must serve meanwhile.
     StallPort,
     /// Cuts the link between two members.
     CutOneLink,
@@ -414,6 +414,10 @@ impl Nemesis {
         self.partitions += 1;
         for other in (0..cluster.size()).filter(|other| *other != victim) {
             cluster.network().stall_dials(other, victim);
+        }
+        // etcd does not always serve meanwhile.
+        if cluster.kind() == Kind::Etcd {
+            return self.wait().await;
         }
         self.others_serve(cluster, observations, victim, Fault::StallPort)
             .await;
