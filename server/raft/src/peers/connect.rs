@@ -5,7 +5,7 @@ use std::pin::pin;
 
 use keystead_proto::peer::Line;
 use keystead_state::Format;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::Shared;
 use super::dial;
@@ -22,8 +22,12 @@ pub(crate) async fn connect(
     match timeout(shared.timing.election / 4, &mut direct).await {
         // Invalid data is a refused certificate or another protocol, which the operator must correct.
         Ok(Err(HandshakeError::Io(error))) if error.kind() != io::ErrorKind::InvalidData => {
-            let connection = by_dial_back(shared, target, line).await;
-            connection.ok_or(error.into())
+            tokio::select! {
+                biased;
+                connection = by_dial_back(shared, target, line) => connection.ok_or(error.into()),
+                // A brief fault may have stopped the dial back too.
+                connection = redial(shared, target, line) => Ok(connection),
+            }
         }
         Ok(dialled) => dialled,
         Err(_) => tokio::select! {
@@ -52,6 +56,16 @@ pub(crate) async fn directly(
         }
     }
     Err(failed)
+}
+
+/// Dials `target` until it answers.
+async fn redial(shared: &Shared, target: u64, line: Line) -> OpenConnection {
+    loop {
+        sleep(shared.timing.election / 4).await;
+        if let Ok(connection) = directly(shared, target, line).await {
+            return connection;
+        }
+    }
 }
 
 /// Whether every peer URL of `target` refuses connections. Sends no handshake, which would displace a connection in use.
