@@ -375,9 +375,10 @@ impl Wal {
         self.pool.lacks_space_for()
     }
 
-    /// Why the log failed, if it did.
+    /// Why the log failed, if it did. If it cannot prepare segments any more, writes still succeed until the prepared ones are full.
     pub fn failure(&self) -> Option<WalError> {
-        self.shared.state.lock().failure.clone()
+        let of_writer = self.shared.state.lock().failure.clone();
+        of_writer.or_else(|| self.pool.failure())
     }
 
     /// The log's counters since it was opened.

@@ -240,6 +240,11 @@ impl SegmentPool {
         }
     }
 
+    /// Why no further segment is prepared. A full disk is no failure.
+    pub(super) fn failure(&self) -> Option<WalError> {
+        self.state.lock().failure.clone()
+    }
+
     /// The size of the next new segment.
     pub(super) fn next_bytes(&self) -> u64 {
         self.state.lock().next_bytes

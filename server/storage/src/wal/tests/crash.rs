@@ -320,6 +320,22 @@ fn a_failed_call_acknowledges_nothing_and_loses_no_acknowledged_step() {
 }
 
 #[test]
+fn a_log_that_cannot_prepare_a_segment_reports_that_before_it_needs_one() {
+    let files = Memory::default();
+    files.fail(Fault {
+        after: 0,
+        once: false,
+        kind: std::io::ErrorKind::Other,
+    });
+    let (wal, _) = open(&files);
+    let began = std::time::Instant::now();
+    while wal.failure().is_none() {
+        assert!(began.elapsed().as_secs() < 60, "the failure stays hidden");
+        std::thread::yield_now();
+    }
+}
+
+#[test]
 fn a_log_without_space_for_its_next_segment_waits_and_can_be_closed() {
     let full = Fault {
         after: 0,
