@@ -29,10 +29,12 @@ impl Scenario<'_, '_> {
         self.world.lock().leader()
     }
 
-    /// The running members but `at`.
+    /// The running members but `at`. A member must lead.
     pub fn others(&self, at: usize) -> Vec<usize> {
-        let mut up = self.world.lock().up();
-        up.retain(|other| *other != at);
+        let facts = self.world.lock();
+        let (mut up, members) = (facts.up(), facts.members());
+        // A host may run although its member was never added.
+        up.retain(|other| *other != at && members.contains(other));
         up
     }
 

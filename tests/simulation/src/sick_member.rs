@@ -81,6 +81,7 @@ impl Scenario<'_, '_> {
         self.leader()?;
         let members = self.world.lock().members();
         let at = members[nth % members.len()];
+        let others = self.others(at);
         crash(self.world, self.sim, at, false, Some(0));
         let (mut disk, mut dir) = {
             let host = &self.world.lock().hosts[at];
@@ -94,7 +95,6 @@ impl Scenario<'_, '_> {
         self.wait(REPORT_MS)?;
         crash(self.world, self.sim, at, false, None);
         // If the member led, its successor has never heard from it as a follower.
-        let others = self.others(at);
         self.write_through(&others);
         self.require_writes(&others)?;
         let durable = mem::take(&mut self.world.lock().hosts[at].durable);

@@ -256,7 +256,14 @@ impl Facts {
         running.member = Some((consensus, reader));
         let durable = std::mem::take(&mut host.durable);
         self.note(|| format!("m{at} has started with {:?}", found.last()));
-        if found.vote < durable.vote {
+        // Within a term a vote changes only to the elected leader, and the crash may have come between that write and its answer.
+        let is_kept = match (found.vote, durable.vote) {
+            (Some((term, chosen)), Some((saved_term, saved))) if term == saved_term => {
+                chosen == saved || self.history.leaders.get(&term) == Some(&chosen)
+            }
+            (found, saved) => found >= saved,
+        };
+        if !is_kept {
             let (found, saved) = (found.vote, durable.vote);
             self.violated(format!(
                 "m{at} saved the vote {saved:?}, but restarted with {found:?}"
