@@ -165,7 +165,7 @@ impl Backup {
         };
         let recording = async {
             let until = self.interruption(&queue, &start.survey, &start.primary);
-            recorder::record(self, &queue, source, place.feed, until).await;
+            recorder::record(self, &queue, source, place.feed, place.opened, until).await;
             queue.close();
         };
         let storing = async { tokio::join!(recording, uploader::upload(self, &queue)) };

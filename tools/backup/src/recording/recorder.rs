@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::Backup;
 use super::queue::{Queue, State, checked};
 
-/// After a longer wait for room, the batches in the connection are too old to tell whether the chain is current.
+/// After a longer wait for room or for the start, the batches in the connection are too old to tell whether the chain is current.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 /// Enough to pass two members that are down, without delaying the stop for long if all are.
 const CATCH_UP_RETRIES: usize = 2;
@@ -21,6 +21,7 @@ pub(super) async fn record(
     queue: &Queue,
     source: &Source,
     feed: Feed,
+    opened: Instant,
     until: impl Future<Output = Duration>,
 ) {
     let mut recorder = Recorder {
@@ -30,7 +31,7 @@ pub(super) async fn record(
         feed,
     };
     let limit = tokio::select! {
-        () = recorder.follow() => return,
+        () = recorder.follow(opened) => return,
         limit = until => limit,
     };
     if timeout(limit, recorder.catch_up()).await.is_err() {
@@ -46,14 +47,17 @@ struct Recorder<'a> {
 }
 
 impl Recorder<'_> {
-    async fn follow(&mut self) {
+    async fn follow(&mut self, opened: Instant) {
+        // The feed of a history asks for the source's state only when it is read.
+        let is_history = self.queue.read(State::received).head.cursor.by_revision;
+        let mut unread_since = if is_history { Instant::now() } else { opened };
         loop {
-            let began = Instant::now();
             self.queue.wait_until(State::has_room).await;
-            let read = match began.elapsed() > STALE_AFTER {
+            let read = match unread_since.elapsed() > STALE_AFTER {
                 true => self.reopen().await,
                 false => self.next().await,
             };
+            unread_since = Instant::now();
             match read {
                 Ok(batch) => self.queue.push(batch),
                 Err(why @ FeedError::NeedsSnapshot(_)) => {

@@ -35,6 +35,8 @@ pub(super) struct Place {
     pub label: Label,
     pub head: Head,
     pub feed: Feed,
+    /// None of the feed's batches is older than this.
+    pub opened: Instant,
     pub origin: Origin,
 }
 
@@ -183,6 +185,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
     {
         return Err(Why::OtherCluster.into());
     }
+    let opened = Instant::now();
     let mut feed = primary.source.follow(head.cursor).await;
     let batch = checked(&head, feed.next().await?)?;
     // A source gets its timeline from the first feed after an upgrade or a restore.
@@ -199,6 +202,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
         },
         head,
         feed,
+        opened,
         origin: Origin::Continued(batch, chain.heads.last().copied()),
     })
 }
@@ -208,6 +212,7 @@ async fn begin(
     primary: &Primary,
     after: Option<(&Chain, Earlier)>,
 ) -> Result<Option<Place>, Error> {
+    let opened = Instant::now();
     let (file, feed) = SnapshotFile::take(&primary.source).await?;
     let cluster = file.snapshot.cluster_id;
     if cluster != primary.cluster_id() {
@@ -243,6 +248,7 @@ async fn begin(
         label,
         head: file.head(),
         feed,
+        opened,
         origin: Origin::New(file),
     }))
 }
