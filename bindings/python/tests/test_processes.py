@@ -585,6 +585,8 @@ def test_client_events_are_logged(keystead_member, prefix):
         try:
             lose(client)
             os._exit(7)
+        except BaseException as error:
+            print(repr(error), flush=True)
         finally:
             os._exit(1)
     print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
