@@ -37,6 +37,11 @@ FIXED = {
         clock recorder +0, backup empty, check, until recorder current, check,
         backup kill, restore a backup, check
     """,
+    "backup that loses its source in a slow start": """
+        found a, follow b a, follow c a, backup start, until b current, until c current,
+        promote c, until c healthy, until recorder current, force b, until b healthy,
+        demote c, pause 3, backup cut, pause 10, check
+    """,
 }
 
 # A bug, the rule that it must break, and a schedule that meets it.
