@@ -564,7 +564,7 @@ def test_client_events_are_logged(keystead_member, prefix):
         LOGGING
         + """
     def lose(client):
-        registration = client.register("s", "10.0.0.1:1")
+        registration = client.register(f"s{os.getpid()}", "10.0.0.1:1")
         client.revoke(client.get(registration.key).lease)
         until_told("a registration was lost")
         registration.withdraw()
@@ -585,8 +585,6 @@ def test_client_events_are_logged(keystead_member, prefix):
         try:
             lose(client)
             os._exit(7)
-        except BaseException as error:
-            print(repr(error), flush=True)
         finally:
             os._exit(1)
     print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))

@@ -232,6 +232,25 @@ async fn a_registration_dropped_before_its_response_removes_its_key() {
 }
 
 #[tokio::test]
+async fn a_withdrawal_does_not_overtake_an_unanswered_write_by_only_reading() {
+    let (member, _) = member(|_, _| Reply::Silence).await;
+    let client = member.client();
+    let txn = async |number: usize| {
+        let sent = async || Some(member.calls("Txn").get(number)?.read::<TxnRequest>());
+        eventually("a transaction", sent).await
+    };
+    tokio::select! {
+        _ = client.register("services/api", endpoint()) => panic!("the server does not answer"),
+        _ = txn(0) => {}
+    }
+    let first_op = txn(1).await.success.remove(0).request;
+    assert!(
+        matches!(&first_op, Some(Request::RequestDeleteRange(delete)) if delete.key == KEY),
+        "{first_op:?}"
+    );
+}
+
+#[tokio::test]
 async fn a_registration_is_not_repeated_after_the_client_has_ended_its_sessions() {
     let (member, _) = member(Store::run).await;
     let client = member.client();

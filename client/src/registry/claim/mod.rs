@@ -229,6 +229,9 @@ impl Claim {
             let reason_write = self.reason_write(goal);
             let has_reason = reason_write.is_some();
             writes.extend(reason_write.filter(|_| refusal.is_none()));
+            if writes.is_empty() && goal == Goal::Absent {
+                writes.extend(self.barrier());
+            }
             let only_reads = writes.is_empty();
             if !only_reads || self.stale {
                 if has_reason {
@@ -278,6 +281,13 @@ impl Claim {
             _ => [delete_own(plain), delete_own(further)],
         };
         writes.into_iter().flatten().collect()
+    }
+
+    /// A write without effect, if an earlier one is unanswered. It follows that one in the log, which a read could overtake.
+    fn barrier(&self) -> Option<Op> {
+        let mut slots = [&self.plain, &self.further].into_iter();
+        let empty = slots.find(|slot| slot.seen.is_none())?;
+        (self.stale && self.unknown_write.is_some()).then(|| delete(&empty.key))
     }
 
     fn reason_write(&self, goal: Goal<'_>) -> Option<Op> {
