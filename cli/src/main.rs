@@ -36,7 +36,7 @@ use std::process::ExitCode;
 
 use command_error::{CommandError, Exit};
 
-/// musl's own allocator has one lock for all threads. docs/performance.md has what that costs a member.
+/// musl's own allocator has one lock for all threads.
 #[cfg(target_env = "musl")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
