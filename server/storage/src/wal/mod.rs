@@ -375,7 +375,7 @@ impl Wal {
         self.pool.lacks_space_for()
     }
 
-    /// Why the log failed, if it did. If it cannot prepare segments any more, writes still succeed until the prepared ones are full.
+    /// Why the log failed, if it did. That includes a failure to prepare segments, which no write has met yet.
     pub fn failure(&self) -> Option<WalError> {
         let of_writer = self.shared.state.lock().failure.clone();
         of_writer.or_else(|| self.pool.failure())

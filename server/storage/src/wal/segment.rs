@@ -240,9 +240,10 @@ impl SegmentPool {
         }
     }
 
-    /// Why no further segment is prepared. A full disk is no failure.
+    /// Why no further segment is prepared, unless the disk was full: a member keeps serving then.
     pub(super) fn failure(&self) -> Option<WalError> {
-        self.state.lock().failure.clone()
+        let failure = self.state.lock().failure.clone();
+        failure.filter(|failure| !failure.is_disk_full())
     }
 
     /// The size of the next new segment.
