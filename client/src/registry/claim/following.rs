@@ -10,7 +10,7 @@ use super::{Claim, Hold};
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::kv::range::Range;
-use crate::lock::queue_entry::{LATE_APPLY_LIMIT, is_transient};
+use crate::lock::queue_entry::is_transient;
 use crate::session::clock::Moment;
 use crate::watch::notice::{Event, EventKind, Notice};
 
@@ -88,9 +88,7 @@ impl Claim {
                     && kv.create_revision == held.create_revision
                     && kv.lease != held.lease
             });
-            let maybe_own_deletion = self
-                .unknown_write
-                .is_some_and(|at| at.elapsed() < LATE_APPLY_LIMIT);
+            let maybe_own_deletion = self.may_write_late();
             self.hold = if overwritten || maybe_own_deletion {
                 Hold::None
             } else {

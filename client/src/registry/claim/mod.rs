@@ -283,11 +283,18 @@ impl Claim {
         writes.into_iter().flatten().collect()
     }
 
-    /// A write without effect, if an earlier one is unanswered. It follows that one in the log, which a read could overtake.
+    /// A write without effect, if an earlier one is unanswered. A member logs the two in order, while a read could overtake.
+    /// If the earlier one comes late through another member, [`Claim::finish`] removes its key.
     fn barrier(&self) -> Option<Op> {
         let mut slots = [&self.plain, &self.further].into_iter();
         let empty = slots.find(|slot| slot.seen.is_none())?;
-        (self.stale && self.unknown_write.is_some()).then(|| delete(&empty.key))
+        (self.stale && self.may_write_late()).then(|| delete(&empty.key))
+    }
+
+    /// Whether a write with an unknown outcome may still be applied.
+    fn may_write_late(&self) -> bool {
+        self.unknown_write
+            .is_some_and(|at| at.elapsed() < LATE_APPLY_LIMIT)
     }
 
     fn reason_write(&self, goal: Goal<'_>) -> Option<Op> {
