@@ -114,12 +114,18 @@ async fn the_lock_is_held_until_the_children_of_a_script_have_stopped() {
 #[tokio::test]
 async fn nothing_is_left_after_a_command_and_its_group_are_killed() {
     let server = server().await;
-    let killed = async |line| {
+    // The keys of a killed command stay, and a lock would wait for any key below its name.
+    let killed = async |line: &str, name| {
+        let line = &line.replace(" x", name);
         let (running, worker) = start(&server, line, STUBBORN).await;
         kill_process_group(running.pid(), Signal::KILL).expect("it runs");
         eventually(line, async || state(worker).is_none().then_some(())).await;
     };
-    tokio::join!(killed(LOCK), killed(ONCE), killed(REGISTER));
+    tokio::join!(
+        killed(LOCK, " a"),
+        killed(ONCE, " b"),
+        killed(REGISTER, " c")
+    );
 }
 
 #[tokio::test]
