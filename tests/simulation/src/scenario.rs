@@ -29,7 +29,7 @@ impl Scenario<'_, '_> {
         self.world.lock().leader()
     }
 
-    /// The running members but `at`. A member must lead.
+    /// The running members except `at`. Call it only while the cluster has a leader.
     pub fn others(&self, at: usize) -> Vec<usize> {
         let facts = self.world.lock();
         let (mut up, members) = (facts.up(), facts.members());

@@ -283,8 +283,8 @@ impl Claim {
         writes.into_iter().flatten().collect()
     }
 
-    /// A write without effect, if an earlier one is unanswered. A member logs the two in order, while a read could overtake.
-    /// If the earlier one comes late through another member, [`Claim::finish`] removes its key.
+    /// Deletes an absent key while an earlier write is unanswered. A member applies this deletion after that write, while
+    /// a read could miss it. If that write arrives later through another member, [`Claim::finish`] removes its key.
     fn barrier(&self) -> Option<Op> {
         let mut slots = [&self.plain, &self.further].into_iter();
         let empty = slots.find(|slot| slot.seen.is_none())?;

@@ -25,7 +25,7 @@ pub(crate) async fn connect(
             tokio::select! {
                 biased;
                 connection = by_dial_back(shared, target, line) => connection.ok_or(error.into()),
-                // A brief fault may have stopped the dial back too.
+                // The fault may also have lost the request for a dial back. Once it ends, a direct dial succeeds sooner.
                 connection = redial(shared, target, line) => Ok(connection),
             }
         }

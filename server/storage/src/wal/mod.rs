@@ -375,7 +375,7 @@ impl Wal {
         self.pool.lacks_space_for()
     }
 
-    /// Why the log failed, if it did. That includes a failure to prepare segments, which no write has met yet.
+    /// Why the log failed, if it did. A failure to prepare a segment counts at once, before a write needs that segment.
     pub fn failure(&self) -> Option<WalError> {
         let of_writer = self.shared.state.lock().failure.clone();
         of_writer.or_else(|| self.pool.failure())

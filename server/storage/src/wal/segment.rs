@@ -240,7 +240,7 @@ impl SegmentPool {
         }
     }
 
-    /// Why no further segment is prepared, unless the disk was full: a member keeps serving then.
+    /// The error that stopped the preparation of segments. A full disk is not reported, so that the member keeps serving.
     pub(super) fn failure(&self) -> Option<WalError> {
         let failure = self.state.lock().failure.clone();
         failure.filter(|failure| !failure.is_disk_full())

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::Backup;
 use super::queue::{Queue, State, checked};
 
-/// After a longer wait for room or for the start, the batches in the connection are too old to tell whether the chain is current.
+/// A feed that was not read for this long is reopened. Its buffered batches would make the backup's lag look too small.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 /// Enough to pass two members that are down, without delaying the stop for long if all are.
 const CATCH_UP_RETRIES: usize = 2;
@@ -48,7 +48,7 @@ struct Recorder<'a> {
 
 impl Recorder<'_> {
     async fn follow(&mut self, opened: Instant) {
-        // The feed of a history asks for the source's state only when it is read.
+        // A feed of etcd's history polls the source only while it is read, so a slow start does not make it stale.
         let is_history = self.queue.read(State::received).head.cursor.by_revision;
         let mut unread_since = if is_history { Instant::now() } else { opened };
         loop {

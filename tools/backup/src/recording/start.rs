@@ -35,7 +35,7 @@ pub(super) struct Place {
     pub label: Label,
     pub head: Head,
     pub feed: Feed,
-    /// None of the feed's batches is older than this.
+    /// When the feed was requested. The source may have sent batches from then on.
     pub opened: Instant,
     pub origin: Origin,
 }
