@@ -62,8 +62,10 @@ struct State {
     delivered: i64,
     /// The watch was on a stream once, or begins with the state and needs none.
     started: bool,
-    /// The latest interruption has been reported to the watcher, or its notice is queued.
+    /// A watcher that has read all notices takes the watch for disconnected.
     interruption_reported: bool,
+    /// The watcher has closed a gap since the stream task last examined the feed.
+    gap_closed: bool,
     /// The latest error that kept the watch off a stream.
     failure: Option<Error>,
     /// The last time at which the watch was known to be up to date.
@@ -121,6 +123,7 @@ impl Feed {
             delivered: start.saturating_sub(1).max(0),
             started: state_first,
             interruption_reported: false,
+            gap_closed: false,
             failure: None,
             current_at: Instant::now(),
             waiting_since: None,
@@ -144,6 +147,11 @@ impl Feed {
 
     pub(super) fn has_ended(&self) -> bool {
         matches!(self.state.lock().phase, Phase::Ended(_))
+    }
+
+    /// Whether the watcher has closed a gap since the last call.
+    pub(super) fn take_gap_closed(&self) -> bool {
+        std::mem::take(&mut self.state.lock().gap_closed)
     }
 
     /// The first watched key.
@@ -262,12 +270,14 @@ impl Feed {
     /// see.
     pub(super) fn off_stream(&self, error: Option<&Error>) {
         let mut state = self.state.lock();
+        if let Some(error) = error {
+            state.failure = Some(error.clone());
+        }
         if !matches!(state.phase, Phase::Pending | Phase::Active) {
             return;
         }
         state.phase = Phase::Pending;
         if let Some(error) = error {
-            state.failure = Some(error.clone());
             state.report_interruption(error);
         }
         drop(state);
@@ -282,8 +292,6 @@ impl Feed {
             return;
         }
         state.started = true;
-        // The notice with the current state tells the watcher that the watch is connected again.
-        state.interruption_reported = false;
         state.partial = PartialRevision::default();
         state.phase = match cause {
             _ if !self.settings.fail_on_gap => Phase::Gap(cause),
@@ -368,11 +376,15 @@ impl Feed {
         }
     }
 
-    /// The watcher has read the whole state at `revision`, so the watch continues after it.
-    pub(super) fn gap_closed(&self, revision: i64) {
+    /// The watcher has read a page of the state, which ends an interruption. After the last page, the watch continues
+    /// from the revision `closed_at`.
+    pub(super) fn page_read(&self, closed_at: Option<i64>) {
         let mut state = self.state.lock();
-        if matches!(state.phase, Phase::Gap(_)) {
+        state.interruption_reported = false;
+        state.failure = None;
+        if let (Phase::Gap(_), Some(revision)) = (&state.phase, closed_at) {
             state.phase = Phase::Pending;
+            state.gap_closed = true;
             state.cursor = Some(revision);
             state.confirmed = revision;
             state.delivered = revision;
@@ -474,16 +486,14 @@ impl State {
         if !self.started || std::mem::replace(&mut self.interruption_reported, true) {
             return;
         }
-        // If the watcher has not read the previous interruption and its end, merge both into one interruption.
         if matches!(self.notices.back(), Some(Notice::Resumed { .. })) {
+            // The watcher has not read the end of the previous interruption, so that one continues.
             self.pop_back();
-            if matches!(self.notices.back(), Some(Notice::Disconnected { .. })) {
-                self.pop_back();
-            }
+        } else {
+            self.push(Notice::Disconnected {
+                error: error.clone(),
+            });
         }
-        self.push(Notice::Disconnected {
-            error: error.clone(),
-        });
     }
 
     fn confirm_current(&mut self, at: Instant) {

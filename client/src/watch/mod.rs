@@ -12,6 +12,8 @@
 pub(crate) mod cancel_reason;
 mod feed;
 mod fragments;
+#[cfg(test)]
+mod interruption_tests;
 mod known_keys;
 pub mod notice;
 mod resync;

@@ -18,6 +18,8 @@ pub(super) struct Resync {
     pub cause: ResetCause,
     scan: Scanner,
     page: u32,
+    /// The next page was requested before, without success.
+    pub is_repeating: bool,
     /// How far the comparison with the known keys has come; `None` when the pages are returned as they are.
     position: Option<Bound<Bytes>>,
 }
@@ -36,6 +38,7 @@ impl Resync {
             cause,
             scan: client.scan(Scan::new(keys)),
             page: 0,
+            is_repeating: false,
             position: known.then_some(Bound::Unbounded),
         }
     }
@@ -45,7 +48,9 @@ impl Resync {
     /// # Errors
     /// `Compacted`: the revision is gone, so begin a new `Resync`. After any other error, call again for the same page.
     pub(super) async fn next(&mut self, known_keys: Option<&Mutex<KnownKeys>>) -> Result<Page> {
+        self.is_repeating = true;
         let kvs = self.scan.next_batch().await?.unwrap_or_default();
+        self.is_repeating = false;
         let (cause, revision) = (self.cause, self.scan.revision());
         let last = self.scan.is_done();
         let mut known_keys = known_keys.map(Mutex::lock);

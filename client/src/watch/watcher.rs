@@ -217,11 +217,18 @@ impl Watcher {
                 let known = known_keys.is_some_and(|known_keys| known_keys.lock().is_whole());
                 Resync::new(&self.client, self.watch.keys.clone(), cause, known)
             });
+            // A caller with a short time limit drops every read before it can fail. The stream's failure tells it instead.
+            if reading.is_repeating
+                && let Some(error) = self.feed.failure()
+                && self.feed.gap_interrupted()
+            {
+                return Some(Notice::Disconnected { error });
+            }
             let error = match reading.next(self.known_keys.as_ref()).await {
                 Ok(Page { notice, closed_at }) => {
-                    if let Some(revision) = closed_at {
+                    self.feed.page_read(closed_at);
+                    if closed_at.is_some() {
                         *resync = None;
-                        self.feed.gap_closed(revision);
                         self.handle.notify(&self.feed);
                     }
                     return Some(notice);

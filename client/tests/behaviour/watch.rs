@@ -7,6 +7,7 @@ use keystead_client::{
 };
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use tokio::net::TcpSocket;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::watch_server::{LIMIT, Stream, WatchServer, begin, kv, opened};
@@ -28,6 +29,13 @@ fn default_client(server: &WatchServer) -> Client {
 
 fn all() -> Watch {
     Watch::new(KeyRange::all())
+}
+
+fn state_first() -> Watch {
+    Watch {
+        state_first: true,
+        ..all()
+    }
 }
 
 async fn next(watcher: &Watcher) -> Notice {
@@ -105,6 +113,25 @@ async fn quiet(watcher: &Watcher) {
     assert!(next.is_err(), "not quiet: {next:?}");
 }
 
+/// The next notice as a short text. It is asked for again and again with a short time limit, after `meanwhile`.
+async fn poll(watcher: &Watcher, meanwhile: impl AsyncFn()) -> String {
+    let began = Instant::now();
+    loop {
+        assert!(began.elapsed() < LIMIT, "no notice came");
+        meanwhile().await;
+        if let Ok(notice) = timeout(Duration::from_millis(20), next(watcher)).await {
+            return summary(&notice);
+        }
+    }
+}
+
+/// Waits until the watch is on a stream, without reading a notice.
+async fn connected(watcher: &Watcher) {
+    while !watcher.lag().connected {
+        sleep(Duration::from_millis(1)).await;
+    }
+}
+
 #[tokio::test]
 async fn a_watch_reconnects_after_its_last_event_and_reports_the_interruption() {
     let mut server = WatchServer::start().await;
@@ -138,6 +165,97 @@ async fn an_interruption_that_ended_before_it_was_read_is_not_reported() {
     }
     expect_notices(&watcher, ["11: +a", "12: +b"]).await;
     quiet(&watcher).await;
+}
+
+#[tokio::test]
+async fn an_interruption_that_was_read_is_ended_although_a_second_one_was_not() {
+    let mut server = WatchServer::start().await;
+    let (watcher, stream) = begin(&default_client(&server), &mut server, all()).await;
+    stream.disconnect();
+    expect_notices(&watcher, ["disconnected"]).await;
+    let (stream, _) = opened(&mut server).await;
+    connected(&watcher).await;
+    stream.disconnect();
+    let (stream, request) = opened(&mut server).await;
+    connected(&watcher).await;
+    stream.puts(request.watch_id, &[("a", 11)]);
+    expect_notices(&watcher, ["resumed 10", "11: +a"]).await;
+}
+
+/// Begins a watch with the state while reads fail, and reads the report of that.
+async fn begin_without_leader(server: &WatchServer) -> Watcher {
+    server.set(|store| store.leaderless = true);
+    let client = default_client(server).with_deadline(Duration::from_millis(300));
+    let watcher = client
+        .watch(state_first())
+        .await
+        .expect("it needs no stream yet");
+    expect_notices(&watcher, ["disconnected"]).await;
+    watcher
+}
+
+#[tokio::test]
+async fn an_interruption_right_after_a_delayed_state_is_reported() {
+    let mut server = WatchServer::start().await;
+    let watcher = begin_without_leader(&server).await;
+    server.set(|store| store.leaderless = false);
+    expect_notices(&watcher, ["Begun 10 page 0: "]).await;
+    let mut stream = server.stream().await;
+    stream.create().await;
+    stream.disconnect();
+    expect_notices(&watcher, ["disconnected"]).await;
+}
+
+#[tokio::test]
+async fn a_failure_from_before_the_state_is_not_reported_after_it() {
+    let mut server = WatchServer::start().await;
+    let watcher = begin_without_leader(&server).await;
+    // After six failures, the client pauses for about half a second.
+    for _ in 0..6 {
+        let mut stream = server.stream().await;
+        stream.end(14, "etcdserver: no leader");
+        stream.closed().await;
+    }
+    server.set(|store| store.leaderless = false);
+    expect_notices(&watcher, ["Begun 10 page 0: "]).await;
+    let (first, _stream) = tokio::join!(next(&watcher), async {
+        let (stream, request) = opened(&mut server).await;
+        stream.puts(request.watch_id, &[("a", 11)]);
+        stream
+    });
+    assert_eq!(summary(&first), "11: +a");
+}
+
+#[tokio::test]
+async fn a_caller_that_gives_up_every_read_of_the_state_learns_of_an_outage() {
+    let mut server = WatchServer::start().await;
+    server.set(|store| store.delay = 2 * LIMIT);
+    let client = default_client(&server).with_deadline(2 * LIMIT);
+    let watcher = client
+        .watch(state_first())
+        .await
+        .expect("it needs no stream yet");
+    server.stream().await.end(14, "etcdserver: no leader");
+    assert_eq!(poll(&watcher, async || {}).await, "disconnected");
+}
+
+#[tokio::test]
+async fn other_watches_that_come_and_go_do_not_hide_an_outage() {
+    // It does not listen, and keeps other tests from its port.
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let address = socket.local_addr().expect("it is bound");
+    let mut options = ConnectOptions::new([address.to_string()]);
+    options.wait_for_server = true;
+    options.call.deadline = Duration::from_secs(2);
+    let client = Client::lazy(options).expect("the URL is valid");
+    let client = client.with_deadline(2 * LIMIT);
+    let watcher = client
+        .watch(state_first())
+        .await
+        .expect("it needs no stream yet");
+    let come_and_go = async || drop(client.watch(state_first()).await);
+    assert_eq!(poll(&watcher, come_and_go).await, "disconnected");
 }
 
 #[tokio::test]
@@ -261,13 +379,9 @@ async fn reading_the_state_restarts_after_a_compaction_between_two_pages() {
             })
             .collect();
     });
-    let watch = Watch {
-        state_first: true,
-        ..all()
-    };
     let client = default_client(&server);
     let watcher = client
-        .watch(watch)
+        .watch(state_first())
         .await
         .expect("the state is read without a stream");
     let page = |notice: Notice| match notice {
@@ -675,6 +789,14 @@ async fn a_stream_that_is_silent_although_the_store_has_changed_is_replaced() {
     assert_eq!(request.start_revision, 11);
     stream.puts(request.watch_id, &[("a", 50)]);
     expect_notices(&watcher, ["resumed 10", "50: +a"]).await;
+}
+
+#[tokio::test]
+async fn a_stream_is_replaced_if_its_member_answers_only_pings() {
+    let mut server = WatchServer::start().await;
+    server.set(|store| store.delay = 2 * LIMIT);
+    let (watcher, _stream) = begin(&client_of([server.url()]), &mut server, all()).await;
+    expect_notices(&watcher, ["disconnected"]).await;
 }
 
 #[tokio::test]

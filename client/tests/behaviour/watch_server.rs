@@ -43,6 +43,8 @@ pub struct Store {
     pub version: &'static str,
     /// The delay before a read is answered.
     pub delay: Duration,
+    /// Reads fail, as they do without a leader.
+    pub leaderless: bool,
 }
 
 impl Store {
@@ -57,6 +59,9 @@ impl Store {
 
     fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, (i32, &'static str)> {
         self.reads += 1;
+        if self.leaderless {
+            return Err((14, "etcdserver: no leader"));
+        }
         if request.revision > 0 && request.revision < self.compacted {
             return Err((11, "etcdserver: mvcc: required revision has been compacted"));
         }

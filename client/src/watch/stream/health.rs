@@ -11,7 +11,7 @@ use super::StreamHandle;
 use super::open_stream::{Check, OpenStream};
 use super::watch_stream::{End, WatchStream};
 use crate::channel::{Effect, Failure, rpc};
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::header::Header;
 use crate::watch::notice::ResetCause;
 
@@ -131,7 +131,7 @@ impl WatchStream {
         Ok(now + timeouts.silence)
     }
 
-    /// A linearizable read has returned the store's revision while the stream was silent.
+    /// Judges a silent stream by the result of a linearizable read.
     pub(super) fn checked(
         &mut self,
         stream: &mut OpenStream,
@@ -139,7 +139,15 @@ impl WatchStream {
     ) -> Option<End> {
         let sent = stream.check.take()?.sent;
         let silent = stream.progress_asked.take().is_some();
-        let header = checked.ok()?;
+        let header = match checked {
+            Ok(header) => header,
+            Err(error) => {
+                // A read needs a leader, so its timeout says nothing about a stream that needs none.
+                let timed_out = error.kind == Kind::DeadlineExceeded;
+                let hangs = silent && timed_out && self.handle.call.requires_leader;
+                return hangs.then(|| hung(stream));
+            }
+        };
         if !silent || header.cluster_id != self.cluster {
             return None;
         }

@@ -1,6 +1,7 @@
 //! The task of a watch stream: it opens the stream, creates watches on it, passes events to their feeds and reconnects.
 
 use std::collections::{HashMap, VecDeque};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -142,7 +143,10 @@ impl WatchStream {
                 }
                 continue;
             }
-            if stream.is_none()
+            if feed.take_gap_closed() {
+                // The cluster has just answered a read, so the last failure is outdated.
+                self.not_before = None;
+            } else if stream.is_none()
                 && let Some(failure) = &self.failure
             {
                 feed.off_stream(Some(failure));
@@ -158,18 +162,26 @@ impl WatchStream {
         }
     }
 
-    /// Opens a stream. Returns `None` when that failed, or when a watcher changed something in the meantime.
+    /// Opens a stream. Returns `None` when that failed, when a watcher changed something during the backoff, or when no
+    /// stream is needed any more.
     async fn open(&mut self) -> Option<OpenStream> {
         let handle = self.handle.clone();
-        let open = async {
-            if let Some(when) = self.not_before {
-                sleep_until(when).await;
+        if let Some(when) = self.not_before {
+            tokio::select! {
+                () = sleep_until(when) => {}
+                () = handle.changed.notified() => return None,
             }
-            handle.channel.open(&rpc::WATCH, &handle.call).await
-        };
-        let opened = tokio::select! {
-            opened = open => opened,
-            () = handle.changed.notified() => return None,
+        }
+        // Changes must not restart the attempt: it would never reach its deadline, and so never report an outage.
+        let mut open = pin!(handle.channel.open(&rpc::WATCH, &handle.call));
+        let opened = loop {
+            tokio::select! {
+                opened = &mut open => break opened,
+                () = handle.changed.notified() => self.examine_changes(None),
+            }
+            if self.slots.is_empty() || handle.registry.lock().closed {
+                return None;
+            }
         };
         match opened {
             Ok((requests, answers)) => {
@@ -186,8 +198,7 @@ impl WatchStream {
     /// Runs the stream until it fails or is no longer needed.
     async fn serve(&mut self, stream: &mut OpenStream) -> End {
         let handle = self.handle.clone();
-        let timer = sleep_until(Instant::now());
-        tokio::pin!(timer);
+        let mut timer = pin!(sleep_until(Instant::now()));
         loop {
             if let Some(end) = self.create(stream) {
                 return end;
@@ -251,7 +262,6 @@ impl WatchStream {
                 if error.message.starts_with(DEMOTED) {
                     self.other_clusters.insert(error.endpoint.clone(), None);
                 }
-                self.lag_expected = false;
                 self.failed(error);
                 if settled {
                     self.not_before = None;
@@ -274,6 +284,8 @@ impl WatchStream {
             return;
         }
         self.detach_all(Some(&error));
+        // The cluster may be restored before the next stream opens.
+        self.lag_expected = false;
         if self.failure.is_none() {
             self.report(WatchEvent::Disconnected, &error.message);
         }
