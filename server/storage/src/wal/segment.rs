@@ -20,7 +20,7 @@ use super::options::Options;
 use crate::blocking::WakeSignal;
 
 const SUFFIX: &str = ".wal";
-/// The pause before another attempt to create a segment on a full disk.
+/// The pause before another attempt to prepare a segment on a full disk.
 const SPACE_WAIT: Duration = Duration::from_millis(500);
 /// The name of a segment while it is being created. A start removes the file if a crash left it.
 const UNFINISHED: &str = "unfinished.tmp";
@@ -86,8 +86,8 @@ struct State {
     /// The size of the next new segment.
     next_bytes: u64,
     failure: Option<WalError>,
-    /// How many consecutive attempts to create the next segment failed for lack of space.
-    failed_creations: u32,
+    /// How many consecutive attempts to create, recycle or remove a segment failed for lack of space.
+    failed_preparations: u32,
     /// How many consecutive attempts to enlarge a segment failed for lack of space.
     failed_enlargements: u32,
     /// Whether the log is closing. The writer then no longer waits for space.
@@ -100,7 +100,7 @@ impl State {
     fn is_empty(&mut self) -> bool {
         self.ready.is_empty()
             && self.failure.is_none()
-            && !(self.failed_creations > 0 && self.stop_waiting)
+            && !(self.failed_preparations > 0 && self.stop_waiting)
     }
 
     /// Whether there is nothing to prepare.
@@ -141,7 +141,7 @@ impl SegmentPool {
                 (2 * newest).clamp(first_bytes, segment_bytes)
             }),
             failure: None,
-            failed_creations: 0,
+            failed_preparations: 0,
             failed_enlargements: 0,
             stop_waiting: false,
             closing: false,
@@ -210,29 +210,35 @@ impl SegmentPool {
     pub(super) async fn run(&self) {
         while let Some((work, number)) = self.next_work().await {
             let creates = matches!(work, Work::Create(_));
-            let done = self.perform(work, number);
-            let disk_full = matches!(&done, Err(failure) if creates && failure.is_disk_full());
+            let outcome = self.perform(work, number);
+            let disk_full = matches!(outcome, Ok(Outcome::NoSpace(_)));
             {
                 let mut state = self.state.lock();
-                match done {
-                    _ if disk_full => state.next_number = number,
-                    Ok(segment) => {
+                match outcome {
+                    Ok(Outcome::Ready(segment)) => {
                         if creates {
                             state.next_bytes = (2 * state.next_bytes).min(self.segment_bytes);
                         }
-                        state.ready.extend(segment);
+                        state.next_number += 1;
+                        state.ready.push_back(segment);
                     }
+                    Ok(Outcome::NoSpace(Some(segment))) => {
+                        state.recyclable.push_front(Arc::new(segment));
+                    }
+                    Ok(Outcome::NoSpace(None) | Outcome::Unlinked) => {}
                     Err(failure) => state.failure = Some(failure),
                 }
-                state.failed_creations = if disk_full {
-                    state.failed_creations + 1
+                state.failed_preparations = if disk_full {
+                    state.failed_preparations + 1
                 } else {
                     0
                 };
             }
             self.changed.notify_all();
             if disk_full {
-                let waits = |state: &mut State| state.recyclable.is_empty() && !state.closing;
+                // A segment that becomes recyclable replaces the one that could not be created.
+                let waits =
+                    |state: &mut State| (!creates || state.recyclable.is_empty()) && !state.closing;
                 self.changed
                     .wait_while_for(&self.state, SPACE_WAIT, waits)
                     .await;
@@ -240,10 +246,9 @@ impl SegmentPool {
         }
     }
 
-    /// The error that stopped the preparation of segments. A full disk is not reported, so that the member keeps serving.
+    /// The error that stopped the preparation of segments. A lack of space only delays it.
     pub(super) fn failure(&self) -> Option<WalError> {
-        let failure = self.state.lock().failure.clone();
-        failure.filter(|failure| !failure.is_disk_full())
+        self.state.lock().failure.clone()
     }
 
     /// The size of the next new segment.
@@ -254,7 +259,7 @@ impl SegmentPool {
     /// For about how long the next segment has been missing or too short for lack of space.
     pub(super) fn lacks_space_for(&self) -> Duration {
         let state = self.state.lock();
-        SPACE_WAIT * state.failed_creations.max(state.failed_enlargements)
+        SPACE_WAIT * state.failed_preparations.max(state.failed_enlargements)
     }
 
     /// Makes the writer fail instead of waiting for space, now and later.
@@ -282,15 +287,9 @@ impl SegmentPool {
                     {
                         return Some((Work::Unlink(segment), number));
                     }
-                    Some(Ok(segment)) => {
-                        state.next_number += 1;
-                        return Some((Work::Recycle(segment), number));
-                    }
+                    Some(Ok(segment)) => return Some((Work::Recycle(segment), number)),
                     Some(Err(held)) => state.recyclable.push_front(held),
-                    None => {
-                        state.next_number += 1;
-                        return Some((Work::Create(next_bytes), number));
-                    }
+                    None => return Some((Work::Create(next_bytes), number)),
                 }
             }
             let waits = |state: &mut State| !state.is_over();
@@ -300,37 +299,49 @@ impl SegmentPool {
         }
     }
 
-    fn perform(&self, work: Work, number: u64) -> Result<Option<Segment>, WalError> {
+    fn perform(&self, work: Work, number: u64) -> Result<Outcome, WalError> {
         match work {
             Work::Create(len) => {
-                let segment = self
-                    .create(number, len)
-                    .map_err(self.failed("make segment", &name(number)))?;
+                let failed = self.failed("make segment", &name(number));
+                let segment = match self.create(number, len).map_err(failed) {
+                    Err(failure) if failure.is_disk_full() => return Ok(Outcome::NoSpace(None)),
+                    created => created?,
+                };
                 self.counting.segments_created.fetch_add(1, Relaxed);
-                Ok(Some(segment))
+                Ok(Outcome::Ready(segment))
             }
-            Work::Recycle(recyclable) => {
-                let from = recyclable.name();
-                let renamed = self
-                    .files
-                    .rename(&from, &name(number))
-                    .and_then(|()| self.files.sync_dir());
-                renamed.map_err(self.failed("recycle segment", &from))?;
+            Work::Recycle(segment) => {
+                let renamed = self.files.rename(&segment.name(), &name(number));
+                if !self.sync_name("recycle segment", &segment, renamed)? {
+                    // A new name may need space, and a removal frees some.
+                    return self.perform(Work::Unlink(segment), number);
+                }
                 self.counting.segments_recycled.fetch_add(1, Relaxed);
-                Ok(Some(Segment {
-                    number,
-                    ..recyclable
-                }))
+                Ok(Outcome::Ready(Segment { number, ..segment }))
             }
-            Work::Unlink(recyclable) => {
-                let gone = recyclable.name();
-                let unlinked = self
-                    .files
-                    .unlink(&gone)
-                    .and_then(|()| self.files.sync_dir());
-                unlinked.map_err(self.failed("remove segment", &gone))?;
-                Ok(None)
+            Work::Unlink(segment) => {
+                let unlinked = self.files.unlink(&segment.name());
+                if !self.sync_name("remove segment", &segment, unlinked)? {
+                    return Ok(Outcome::NoSpace(Some(segment)));
+                }
+                Ok(Outcome::Unlinked)
             }
+        }
+    }
+
+    /// Makes the change of a segment's name durable. Returns false if a full disk has refused the change. A failed sync is an
+    /// error even on a full disk, because a second one may succeed without storing the change.
+    fn sync_name(
+        &self,
+        operation: &'static str,
+        segment: &Segment,
+        changed: io::Result<()>,
+    ) -> Result<bool, WalError> {
+        let failed = self.failed(operation, &segment.name());
+        match changed.map_err(&failed) {
+            Err(failure) if failure.is_disk_full() => Ok(false),
+            Err(failure) => Err(failure),
+            Ok(()) => self.files.sync_dir().map(|()| true).map_err(failed),
         }
     }
 
@@ -369,4 +380,11 @@ enum Work {
     Create(u64),
     Recycle(Segment),
     Unlink(Segment),
+}
+
+enum Outcome {
+    Ready(Segment),
+    Unlinked,
+    /// The disk is full, so the work must be repeated. Holds the segment that could not be removed.
+    NoSpace(Option<Segment>),
 }

@@ -364,6 +364,32 @@ fn a_log_without_space_for_its_next_segment_waits_and_can_be_closed() {
 }
 
 #[test]
+fn a_log_without_space_to_remove_or_recycle_a_segment_does_so_later() {
+    let files = Memory::default();
+    let (wal, _) = open(&files);
+    let entries = |indexes: std::ops::Range<u64>| indexes.map(|index| super::entry(1, index, 600));
+    // The first round frees the small segments, which are removed, and the second one those that are recycled.
+    for first in [0, 30] {
+        entries(first..first + 30).for_each(|entry| super::append(&wal, vec![entry]));
+        let refused = files.refused_unlinks();
+        files.set_directory_full(true);
+        wal.purge(super::id(1, first + 28)).expect("queued");
+        super::settle(&wal);
+        let began = std::time::Instant::now();
+        while files.refused_unlinks() == refused || !wal.lacks_space() {
+            assert!(began.elapsed().as_secs() < 60, "{:?}", wal.failure());
+            std::thread::yield_now();
+        }
+        files.set_directory_full(false);
+    }
+    entries(60..90).for_each(|entry| super::append(&wal, vec![entry]));
+    assert!(wal.failure().is_none());
+    drop(wal);
+    let read = open(&files).0.read(0..u64::MAX, usize::MAX);
+    assert_eq!(read.expect("readable"), Vec::from_iter(entries(59..90)));
+}
+
+#[test]
 fn a_batch_larger_than_its_segment_waits_for_space_and_loses_nothing() {
     let full = Fault {
         after: 0,

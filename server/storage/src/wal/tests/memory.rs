@@ -61,6 +61,8 @@ struct Inner {
     trace: Vec<Event>,
     fault: Option<Fault>,
     calls: usize,
+    is_directory_full: bool,
+    refused_unlinks: usize,
 }
 
 #[derive(Default)]
@@ -95,6 +97,16 @@ impl Memory {
         self.0.lock().fault = Some(fault);
     }
 
+    /// While the directory is full, renames and removals fail, as they can on a file system that copies on write.
+    pub(super) fn set_directory_full(&self, is_full: bool) {
+        self.0.lock().is_directory_full = is_full;
+    }
+
+    /// How many removals have met a full directory.
+    pub(super) fn refused_unlinks(&self) -> usize {
+        self.0.lock().refused_unlinks
+    }
+
     pub(super) fn heal(&self) {
         self.0.lock().fault = None;
     }
@@ -124,6 +136,10 @@ impl Memory {
     /// the unsynced data, and other calls do nothing.
     fn change(&self, event: Event) -> io::Result<()> {
         let mut inner = self.0.lock();
+        if inner.is_directory_full && matches!(event, Event::Rename { .. } | Event::Unlink { .. }) {
+            inner.refused_unlinks += usize::from(matches!(event, Event::Unlink { .. }));
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         let call = inner.calls;
         inner.calls += 1;
         if let Some(fault) = inner.fault
