@@ -257,6 +257,26 @@ async fn ctrl_c_reaches_the_program_only_after_the_drain_and_other_signals_at_on
 }
 
 #[tokio::test]
+async fn a_withdrawal_is_completed_although_the_program_ends_during_it() {
+    let mut server = Server::keystead().await;
+    let script = format!("trap exit USR1; echo $$; {SERVE}");
+    let mut running = Running::start(&mut register(&server, "--drain 1h", &script));
+    let pid = next_line(&mut running.output).await.expect("a line");
+    let pid = Pid::from_raw(pid.parse().expect("a number")).expect("it is positive");
+    running.reports("registered").await;
+    server.pause();
+    running.send(Signal::TERM);
+    running.send(Signal::USR1);
+    let has_ended = async || test_kill_process_group(pid).err();
+    eventually("the end of the program", has_ended).await;
+    server.resume();
+    running.reports("withdrew a:1").await;
+    running.code().await;
+    let no_leases = line(0, "found 0 leases\n", "");
+    assert_eq!(run(&server, "lease list").await, no_leases);
+}
+
+#[tokio::test]
 async fn a_suspended_script_is_stopped_together_with_its_server() {
     let server = Server::start(Kind::Keystead, &[], &[])
         .await

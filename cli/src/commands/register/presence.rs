@@ -29,6 +29,8 @@ pub(super) struct Presence {
     check: Option<Check>,
     /// `None` until the cluster has accepted the address, and after the withdrawal.
     registration: Option<Registration>,
+    /// The lease was lost when the withdrawal began.
+    was_lost: bool,
     /// The withdrawal has failed, so ending the lease would only wait for the cluster a second time.
     is_abandoned: bool,
 }
@@ -41,6 +43,7 @@ impl Presence {
             register,
             check,
             registration: None,
+            was_lost: false,
             is_abandoned: false,
         }
     }
@@ -177,13 +180,17 @@ impl Presence {
         let Some(registration) = &self.registration else {
             return;
         };
-        let was_lost = matches!(registration.state(), RegistrationState::Lost(_));
-        let withdrawn = registration.withdraw().await;
+        self.was_lost |= matches!(registration.state(), RegistrationState::Lost(_));
+        let withdrawn = match registration.withdraw().await {
+            // An earlier call began the withdrawal and was cancelled.
+            Err(_) if registration.state() == RegistrationState::Withdrawn => Ok(()),
+            withdrawn => withdrawn,
+        };
         self.registration = None;
         self.is_abandoned = withdrawn.is_err();
         let address = &self.name;
         notice(&match withdrawn {
-            Ok(()) if was_lost => {
+            Ok(()) if self.was_lost => {
                 format!("{address} may stay until the cluster ends its lost lease")
             }
             Ok(()) => format!("withdrew {address}"),
