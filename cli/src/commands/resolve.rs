@@ -1,6 +1,7 @@
 //! `resolve`: prints the addresses of a service, once or after every change.
 
 use std::ffi::OsString;
+use std::mem::replace;
 use std::time::Duration;
 
 use clap::Args;
@@ -139,11 +140,13 @@ impl ResolveCommand {
                 print_list(context, &Answer::Endpoints(&endpoints))?;
                 printed_endpoints = Some(endpoints.clone());
             }
-            if let Ok(changed) = timeout(POLL_INTERVAL, resolver.changed(&endpoints)).await {
-                changed?;
-            } else if resolver.cache().lag().connected != was_connected {
-                was_connected = !was_connected;
-                notice(match was_connected {
+            let is_connected = match timeout(POLL_INTERVAL, resolver.changed(&endpoints)).await {
+                // Only a member can have told of a change.
+                Ok(changed) => changed.map(|_| true)?,
+                Err(_) => resolver.cache().lag().connected,
+            };
+            if replace(&mut was_connected, is_connected) != is_connected {
+                notice(match is_connected {
                     true => "connected again",
                     false => "no member answers, so the last list may be out of date",
                 });
