@@ -20,6 +20,7 @@ mod pending_reads;
 mod range_answer;
 mod range_stream;
 mod replication;
+mod role_refusals;
 mod routes;
 mod snapshot_stream;
 mod store_reads;
@@ -50,7 +51,6 @@ use crate::member::proposals::Proposals;
 use crate::metrics::{ClientMeter, ShardMetrics};
 use crate::net::grpc::Metadata;
 use crate::net::{Call, Handler, HttpRequest, Responder, ResponseBody};
-use crate::rpc::Streaming;
 use crate::threads::task::spawn_local;
 use crate::top::ShardLoad;
 use crate::watch::{Hub, HubQueue, Limits, StoredHistory};
@@ -66,6 +66,7 @@ use lock::Lock;
 use maintenance::Maintenance;
 pub(crate) use maintenance::STORAGE_VERSION;
 use replication::Replication;
+use role_refusals::RoleRefusals;
 use routes::Route;
 pub(crate) use routes::rpcs;
 use stream_monitor::StreamMonitor;
@@ -78,6 +79,7 @@ pub struct Services {
     metrics: Arc<ShardMetrics>,
     load: Arc<ShardLoad>,
     top: Top,
+    role_refusals: RoleRefusals,
     admission: Admission,
     kv: Kv,
     watch: Watch,
@@ -107,6 +109,7 @@ impl Services {
         let changes = hub.changes();
         metrics.watch.get_or_init(|| hub.metrics());
         Self {
+            role_refusals: RoleRefusals::default(),
             admission: Admission::new(member.consensus.clone(), member.budget.clone()),
             kv: Kv::new(member.clone(), proposals.clone()),
             watch: Watch::new(member.clone(), hub, stream_monitor.clone()),
@@ -143,6 +146,13 @@ impl Handler for Services {
         call.note_credential();
         self.member.name_user(&call.metadata);
         let route = routes::find(call.path());
+        if let Some(route) = route
+            && let Err(refusal) = self.member.require_role(route.needs)
+        {
+            return self
+                .role_refusals
+                .refuse(call, route.rpc.streaming, refusal);
+        }
         if let Err(status) = self.check(route, &call) {
             return call.refuse(&status);
         }
@@ -170,14 +180,6 @@ impl Handler for Services {
 impl Services {
     /// Checks the rules that apply to all calls, in etcd's order.
     fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), GrpcStatus> {
-        if let Some(route) = route
-            && let Err(refusal) = self.member.require_role(route.needs)
-        {
-            return Err(match route.rpc.streaming {
-                Streaming::Both => GrpcStatus::reopen(refusal),
-                Streaming::Neither | Streaming::Server => refusal.into(),
-            });
-        }
         if self.member.consensus.is_learner() && !route.is_some_and(|route| route.on_learners) {
             return Err(Refusal::LearnerUnsupported.into());
         }

@@ -3,7 +3,7 @@
 //
 //	concurrency -- ./keystead serve --data-dir DIR --listen-client-urls URL ...
 //
-// It prints a line for each passed check and exits with 1 after the first failure. Five other modes use a running server,
+// It prints a line for each passed check and exits with 1 after the first failure. Six other modes use a running server,
 // together with clients in other languages:
 //
 //	concurrency -endpoint URL -contend lock -workers 3 -rounds 20    uses the same lock, election or queue
@@ -11,6 +11,7 @@
 //	concurrency -endpoint URL -resolve SERVICE                       prints the addresses that gRPC's resolver finds
 //	concurrency -endpoint URL -guard                                 writes under a lock until stdin is closed
 //	concurrency -endpoint URL,URL -move                              writes, watches and holds a lock while a standby takes over
+//	concurrency -endpoint URL,URL -renew                             renews a lease while it writes, in each of several clients
 package main
 
 import (
@@ -41,6 +42,7 @@ var (
 	workers   = flag.Int("workers", 3, "the number of concurrent workers")
 	guarded   = flag.Bool("guard", false, "write under a lock until stdin is closed")
 	moved     = flag.Bool("move", false, "write, watch and hold a lock until stdin is closed")
+	renewed   = flag.Bool("renew", false, "renew a lease while writing")
 	rounds    = flag.Int("rounds", 20, "the number of rounds per worker")
 )
 
@@ -55,6 +57,12 @@ func main() {
 	}
 	if *moved {
 		if err := move(); err != nil {
+			log.Fatalf("FAIL %v", err)
+		}
+		return
+	}
+	if *renewed {
+		if err := all(*workers, renew); err != nil {
 			log.Fatalf("FAIL %v", err)
 		}
 		return

@@ -88,7 +88,8 @@ func queueFor(ctx context.Context, client *clientv3.Client, mutex *concurrency.M
 }
 
 func connectForMove() (*clientv3.Client, error) {
-	config := clientv3.Config{Endpoints: strings.Split(*endpoint, ","), Logger: zap.NewNop()}
+	// DialTimeout also limits the wait for a lease's first renewal, which is otherwise 5 s.
+	config := clientv3.Config{Endpoints: strings.Split(*endpoint, ","), DialTimeout: 30 * time.Second, Logger: zap.NewNop()}
 	config.Username, config.Password, _ = strings.Cut(os.Getenv("ETCDCTL_USER"), ":")
 	if authority := os.Getenv("ETCDCTL_CACERT"); authority != "" {
 		files := transport.TLSInfo{

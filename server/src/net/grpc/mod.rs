@@ -43,6 +43,8 @@ pub struct Metadata {
     pub token: Option<Box<str>>,
     /// Remembers whose token or certificate this is. None if the call has neither.
     pub credential: Option<Arc<Credential>>,
+    /// Whether the header `user-agent` names Go's gRPC library.
+    pub is_grpc_go: bool,
     /// Whether an HTTP gateway has forwarded the request of one of its clients.
     pub through_gateway: bool,
     /// The common name in the client's verified certificate. None without a certificate, and for a

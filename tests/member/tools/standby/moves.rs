@@ -4,8 +4,9 @@
 use std::time::Instant;
 
 use keystead_client::{Client, Error, Header, KeyRange, Permission};
-use keystead_tests::{Authority, Kind, eventually, is_long, skip};
+use keystead_tests::{Authority, Kind, eventually, is_long, oracle, skip};
 use tempfile::TempDir;
+use tokio::process::Command;
 
 use super::proxy::Proxy;
 use super::site::{Access, Site, put};
@@ -54,6 +55,29 @@ async fn clients_with_signed_tokens_may_name_both_clusters() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_leave_a_demoted_keystead_that_keeps_running() {
     move_clients(Kind::Keystead, 1, Login::Certificate, Route::BothClusters).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_keepalives_of_a_busy_go_client_find_the_primary() {
+    let Some(program) = oracle("concurrency") else {
+        return;
+    };
+    let source = Site::keystead(1).await;
+    let revision = put(&source.client(), "started", "").await;
+    let standby = Site::prepare(Kind::Keystead, 1, &[]).await;
+    let mut standby = standby.expect("only etcd may be missing");
+    standby.follow(&source.endpoints());
+    standby.reached(revision).await;
+    let endpoints = format!("{},{}", source.endpoints(), standby.endpoints());
+    let renew = async || {
+        let mut go = Command::new(&program);
+        go.args(["-renew", "-workers", "8", "-endpoint", &endpoints]);
+        let go = go.output().await.expect("Go's client starts");
+        assert!(go.status.success(), "{go:?}");
+    };
+    renew().await;
+    standby.succeed(0, &["promote"]).await;
+    renew().await;
 }
 
 async fn move_clients(kind: Kind, members: usize, login: Login, route: Route) {
