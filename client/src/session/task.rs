@@ -50,6 +50,7 @@ impl SessionHandle {
             validity: validity.clone(),
             channel,
             options,
+            revoke_failed: false,
         };
         tokio::spawn(async move {
             task.run(receiver).await;
@@ -114,12 +115,14 @@ struct Task {
     validity: Arc<LeaseValidity>,
     channel: Channel,
     options: CallOptions,
+    /// The session counts as revoked, but the server may still have its lease.
+    revoke_failed: bool,
 }
 
 impl Task {
     /// Runs until the last reference to the session is dropped. No jobs are running then, because each holds a
     /// reference.
-    async fn run(self, mut orders: UnboundedReceiver<Order>) {
+    async fn run(mut self, mut orders: UnboundedReceiver<Order>) {
         let mut jobs = JoinSet::new();
         loop {
             tokio::select! {
@@ -142,12 +145,12 @@ impl Task {
 
     /// Revokes the lease, unless the server does not have it any more. It is safe to repeat, so it is retried until the
     /// deadline.
-    async fn revoke(&self) -> Result<()> {
+    async fn revoke(&mut self) -> Result<()> {
         let gone = matches!(
             self.validity.state().loss(),
             Some(Loss::Revoked | Loss::Forgotten)
         );
-        if gone {
+        if gone && !self.revoke_failed {
             return Ok(());
         }
         self.validity.revoked();
@@ -157,9 +160,9 @@ impl Task {
         let revoked = self
             .channel
             .call(&rpc::LEASE_REVOKE, &request, &self.options);
-        match revoked.await {
-            Err(error) if error.kind != Kind::LeaseNotFound => Err(error),
-            Ok(_) | Err(_) => Ok(()),
-        }
+        let failure = revoked.await.err();
+        let failure = failure.filter(|error| error.kind != Kind::LeaseNotFound);
+        self.revoke_failed = failure.is_some();
+        failure.map_or(Ok(()), Err)
     }
 }

@@ -242,6 +242,29 @@ async fn dropping_or_closing_a_session_revokes_its_lease() {
 }
 
 #[tokio::test]
+async fn closing_a_session_again_repeats_a_revocation_that_failed() {
+    let revocations = AtomicUsize::new(0);
+    let member = Member::start(move |call| match call.method.as_str() {
+        "LeaseGrant" => say(&LeaseGrantResponse {
+            id: 100,
+            ttl: 600,
+            ..LeaseGrantResponse::default()
+        }),
+        "LeaseRevoke" if revocations.fetch_add(1, Ordering::Relaxed) == 0 => {
+            Reply::Fail(7, "etcdserver: permission denied")
+        }
+        "LeaseRevoke" => say(&LeaseRevokeResponse::default()),
+        _ => say(&alive(call, 600, ResponseHeader::default())),
+    })
+    .await;
+    let session = member.client().session(secs(600)).await.expect("granted");
+    session.close().await.expect_err("it is refused");
+    session.close().await.expect("revoked");
+    session.close().await.expect("it is gone");
+    assert_eq!(member.calls("LeaseRevoke").len(), 2);
+}
+
+#[tokio::test]
 async fn five_hundred_sessions_share_a_stream() {
     let calls = with_enough_time(secs(6), async |ttl| {
         let member = member(|call| say(&alive(call, 600, CLUSTER))).await;
