@@ -507,13 +507,13 @@ impl State {
 
     fn pop_back(&mut self) {
         if let Some(notice) = self.notices.pop_back() {
-            self.bytes -= notice.size_bytes();
+            self.removed(&notice);
         }
     }
 
     fn pop_front(&mut self) -> Option<Notice> {
         let notice = self.notices.pop_front()?;
-        self.bytes -= notice.size_bytes();
+        self.removed(&notice);
         if let Notice::Events {
             revision,
             last: true,
@@ -522,10 +522,14 @@ impl State {
         {
             self.delivered = revision;
         }
+        Some(notice)
+    }
+
+    fn removed(&mut self, notice: &Notice) {
+        self.bytes -= notice.size_bytes();
         if self.notices.is_empty() {
             self.waiting_since = None;
         }
-        Some(notice)
     }
 }
 

@@ -1,7 +1,8 @@
-//! Searches all short histories of one watch for a breach of one rule: interruptions and their ends alternate, and a
-//! watcher that has read every notice knows whether its watch is interrupted.
+//! Searches all short histories of one watch for a breach of these rules: interruptions and their ends alternate, and a
+//! watcher that has read every notice knows whether its watch is interrupted, and does not lag.
 
 use keystead_proto::etcdserverpb::WatchCreateRequest;
+use tokio::time::Instant;
 
 use super::feed::{Feed, Idle, Settings};
 use super::fragments::Chunk;
@@ -17,6 +18,7 @@ enum Step {
     StreamBreaks,
     Created,
     Event,
+    Progress,
     Compacted,
     TakeNotice,
     ReadFails,
@@ -58,12 +60,11 @@ impl Model<'_> {
             Idle::Wait | Idle::Ended(_) => Vec::new(),
         };
         if self.feed.needs_stream() {
-            let answer = if self.feed.lag().connected {
-                Step::Event
-            } else {
-                Step::Created
-            };
-            steps.extend([answer, Step::StreamBreaks, Step::Compacted]);
+            steps.extend([Step::StreamBreaks, Step::Compacted]);
+            match self.feed.lag().connected {
+                true => steps.extend([Step::Event, Step::Progress]),
+                false => steps.push(Step::Created),
+            }
         }
         steps
     }
@@ -86,6 +87,10 @@ impl Model<'_> {
                     events: Vec::new(),
                     last: true,
                 }]);
+            }
+            Step::Progress => {
+                self.revision += 1;
+                self.feed.progress(self.revision, Instant::now());
             }
             Step::Compacted => self.feed.gap(ResetCause::Compacted {
                 revision: self.revision,
@@ -122,6 +127,11 @@ fn a_watcher_that_has_read_every_notice_knows_whether_it_is_interrupted() {
         let model = Model::after(&history);
         if !matches!(model.feed.idle(), Idle::Take) {
             assert_eq!(model.told_interrupted, model.interrupted, "{history:?}");
+            let lag = model.feed.lag();
+            assert!(
+                !lag.connected || lag.revision == model.revision,
+                "{history:?}"
+            );
         }
         if history.len() < MOST_STEPS {
             let steps = model.possible_steps().into_iter();

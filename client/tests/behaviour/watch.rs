@@ -182,22 +182,14 @@ async fn an_interruption_that_was_read_is_ended_although_a_second_one_was_not() 
     expect_notices(&watcher, ["resumed 10", "11: +a"]).await;
 }
 
-/// Begins a watch with the state while reads fail, and reads the report of that.
-async fn begin_without_leader(server: &WatchServer) -> Watcher {
-    server.set(|store| store.leaderless = true);
-    let client = default_client(server).with_deadline(Duration::from_millis(300));
-    let watcher = client
-        .watch(state_first())
-        .await
-        .expect("it needs no stream yet");
-    expect_notices(&watcher, ["disconnected"]).await;
-    watcher
-}
-
 #[tokio::test]
 async fn an_interruption_right_after_a_delayed_state_is_reported() {
     let mut server = WatchServer::start().await;
-    let watcher = begin_without_leader(&server).await;
+    server.set(|store| store.leaderless = true);
+    let client = default_client(&server).with_deadline(Duration::from_millis(300));
+    let watcher = client.watch(state_first()).await;
+    let watcher = watcher.expect("it needs no stream yet");
+    expect_notices(&watcher, ["disconnected"]).await;
     server.set(|store| store.leaderless = false);
     expect_notices(&watcher, ["Begun 10 page 0: "]).await;
     let mut stream = server.stream().await;
@@ -209,14 +201,14 @@ async fn an_interruption_right_after_a_delayed_state_is_reported() {
 #[tokio::test]
 async fn a_failure_from_before_the_state_is_not_reported_after_it() {
     let mut server = WatchServer::start().await;
-    let watcher = begin_without_leader(&server).await;
-    // After six failures, the client pauses for about half a second.
+    let watcher = default_client(&server).watch(state_first()).await;
+    let watcher = watcher.expect("it needs no stream yet");
+    // After six failures, the next stream waits for about half a second. This error does not delay reads.
     for _ in 0..6 {
         let mut stream = server.stream().await;
-        stream.end(14, "etcdserver: no leader");
+        stream.end(14, "etcdserver: leader changed");
         stream.closed().await;
     }
-    server.set(|store| store.leaderless = false);
     expect_notices(&watcher, ["Begun 10 page 0: "]).await;
     let (first, _stream) = tokio::join!(next(&watcher), async {
         let (stream, request) = opened(&mut server).await;
@@ -792,11 +784,13 @@ async fn a_stream_that_is_silent_although_the_store_has_changed_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_stream_is_replaced_if_its_member_answers_only_pings() {
-    let mut server = WatchServer::start().await;
-    server.set(|store| store.delay = 2 * LIMIT);
-    let (watcher, _stream) = begin(&client_of([server.url()]), &mut server, all()).await;
-    expect_notices(&watcher, ["disconnected"]).await;
+async fn a_silent_stream_is_replaced_if_reads_hang_or_fail_too() {
+    for (delay, leaderless) in [(2 * LIMIT, false), (Duration::ZERO, true)] {
+        let mut server = WatchServer::start().await;
+        server.set(|store| (store.delay, store.leaderless) = (delay, leaderless));
+        let (watcher, _stream) = begin(&client_of([server.url()]), &mut server, all()).await;
+        expect_notices(&watcher, ["disconnected"]).await;
+    }
 }
 
 #[tokio::test]

@@ -142,9 +142,9 @@ impl WatchStream {
         let header = match checked {
             Ok(header) => header,
             Err(error) => {
-                // A read needs a leader, so its timeout says nothing about a stream that needs none.
-                let timed_out = error.kind == Kind::DeadlineExceeded;
-                let hangs = silent && timed_out && self.handle.call.requires_leader;
+                // A read needs a leader, so its failure says nothing about a stream that needs none.
+                let is_down = matches!(error.kind, Kind::DeadlineExceeded | Kind::Unavailable);
+                let hangs = silent && is_down && self.handle.call.requires_leader;
                 return hangs.then(|| hung(stream));
             }
         };
