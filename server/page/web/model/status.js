@@ -28,10 +28,11 @@ export const statusSource = {
     try {
       const limited = AbortSignal.any([signal, AbortSignal.timeout(STATUS_TIMEOUT_MS)]);
       const status = decodeStatus(await call("maintenance/status", {}, limited));
-      if (wasLost) setTimeout(recover);
-      wasLost = false;
+      recoverIfLost();
       return status;
     } catch (error) {
+      // A user who may not read the status has reached the member too.
+      if (failedAs(error, "denied")) recoverIfLost();
       wasLost ||= failedAs(error, "unavailable") && !signal.aborted;
       if (failedAs(error, "unavailable") && (await lacksLeader(signal))) throw new CallError("unavailable", NO_LEADER);
       throw error;
@@ -61,9 +62,13 @@ export async function reachesLeader(signal) {
   return leader !== 0n && role === "primary" && !isLearner;
 }
 
-function recover() {
-  closeWatches();
-  refresh();
+function recoverIfLost() {
+  if (!wasLost) return;
+  wasLost = false;
+  setTimeout(() => {
+    closeWatches();
+    refresh();
+  });
 }
 
 /** @param {StatusResponse} status */
