@@ -1,6 +1,6 @@
 //! Caches: copies of key ranges in memory that watches keep up to date.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
 
 use keystead_facade as facade;
 use keystead_facade::{CacheNotice, CacheOptions, CacheView, arguments};
@@ -11,7 +11,7 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
-use crate::records::{Record, answers, answers_with_handle, ks_kv, records};
+use crate::records::{Answer, Record, answers_with_handle, ks_kv, records};
 use crate::watch::{ks_event, ks_lag};
 
 /// A copy of a key range in memory. Freeing it ends it.
@@ -240,4 +240,8 @@ impl Record for Vec<CacheNotice> {
     }
 }
 
-answers!(Vec<CacheNotice>);
+impl Answer for facade::Reservation<CacheNotice> {
+    fn answer(self) -> *mut c_void {
+        result(|arena| self.all().record(arena)).cast()
+    }
+}

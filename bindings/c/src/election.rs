@@ -1,6 +1,6 @@
 //! Elections. A leadership is a `ks_guard`, like a held lock.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
 
 use keystead_facade as facade;
 use keystead_facade::{Election, LeaderEvent, Result};
@@ -11,8 +11,8 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::lock::{ks_guard, ks_lock_options, prepare_taking, wanted};
-use crate::memory::Arena;
-use crate::records::{Record, answers, ks_kv};
+use crate::memory::{Arena, result};
+use crate::records::{Answer, Record, ks_kv};
 
 /// # Safety
 /// The pointers are valid.
@@ -120,4 +120,8 @@ impl Record for LeaderEvent {
     }
 }
 
-answers!(LeaderEvent);
+impl Answer for facade::Reservation<LeaderEvent> {
+    fn answer(self) -> *mut c_void {
+        result(|arena| self.first().record(arena)).cast()
+    }
+}

@@ -1,6 +1,6 @@
 //! Watches.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
 
 use keystead_facade as facade;
 use keystead_facade::{Error, Lag, Notice, OnGap, Result, Watch, arguments};
@@ -11,7 +11,7 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
-use crate::records::{Record, answers, answers_with_handle, ks_kv, records};
+use crate::records::{Answer, Record, answers_with_handle, ks_kv, records};
 
 /// A running watch. It survives lost connections and misses nothing: what it cannot deliver, it tells. Freeing it ends it.
 pub struct ks_watcher(());
@@ -356,4 +356,8 @@ impl Record for Vec<Notice> {
     }
 }
 
-answers!(Vec<Notice>);
+impl Answer for facade::Reservation<Notice> {
+    fn answer(self) -> *mut c_void {
+        result(|arena| self.all().record(arena)).cast()
+    }
+}

@@ -12,6 +12,7 @@ use crate::call::Call;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
+use crate::prefetch::{Prefetch, Reservation};
 
 /// A copy of a key range in memory. It ends when it is closed or its last clone is dropped. A forked child cannot use it.
 #[derive(Clone)]
@@ -19,7 +20,7 @@ pub struct Cache(Arc<ProcessLocal<client::Cache>>);
 
 /// A stream of the changes of a cache.
 #[derive(Clone)]
-pub struct CacheSubscription(Arc<ProcessLocal<client::Subscription>>);
+pub struct CacheSubscription(Arc<ProcessLocal<(client::Subscription, Arc<Prefetch<CacheNotice>>)>>);
 
 impl Client {
     /// Creates a cache. When the call returns, the cache holds all keys of the range.
@@ -112,9 +113,8 @@ impl Cache {
     /// # Errors
     /// `Forked`: the cache belongs to the parent process.
     pub fn subscribe(&self) -> Result<CacheSubscription> {
-        Ok(CacheSubscription(Arc::new(ProcessLocal::new(
-            self.inner()?.subscribe(),
-        ))))
+        let parts = (self.inner()?.subscribe(), Prefetch::new());
+        Ok(CacheSubscription(Arc::new(ProcessLocal::new(parts))))
     }
 
     /// Closes the cache; later calls fail with `Closed`. Does nothing if the cache is closed already or belongs to the parent process.
@@ -130,7 +130,7 @@ impl Cache {
 }
 
 impl CacheSubscription {
-    /// Waits for the next notices and returns at most `most`. Cancelling the call loses no notice.
+    /// Waits for the next notices and reserves at most `most`. Cancelling the call loses no notice.
     ///
     /// # Errors
     /// `DeadlineExceeded`: there was no notice within `limit`. If the cache has failed, the error that ended it.
@@ -138,21 +138,29 @@ impl CacheSubscription {
         &self,
         most: usize,
         limit: Option<Duration>,
-    ) -> Call<Option<Vec<CacheNotice>>> {
+    ) -> Call<Option<Reservation<CacheNotice>>> {
         let this = self.clone();
         Call::new(async move {
-            let subscription = this.0.get().ok_or_else(Error::forked)?;
-            Ok(subscription.next_batch(most).await?)
+            let (subscription, prefetch) = this.0.get().ok_or_else(Error::forked)?;
+            let fetch = async { Ok(subscription.next_batch(most).await?) };
+            prefetch.reserve(fetch).await
         })
         .within(limit, |limit| {
             Error::deadline_exceeded(format!("no change within {limit:?}"))
         })
     }
 
+    /// Takes a notice that an earlier batch has left. `None` in a forked child.
+    pub fn prefetched(&self) -> Option<CacheNotice> {
+        let (_, prefetch) = self.0.get()?;
+        prefetch.try_reserve().map(Reservation::first)
+    }
+
     /// Cancels the subscription; it returns no more notices.
     pub fn cancel(&self) {
-        if let Some(subscription) = self.0.get() {
+        if let Some((subscription, prefetch)) = self.0.get() {
             subscription.cancel();
+            prefetch.cancel();
         }
     }
 }

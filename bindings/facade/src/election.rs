@@ -13,6 +13,7 @@ use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
 use crate::lock::{Guard, Held, SessionChoice, not_free, with_session_choice};
+use crate::prefetch::{Prefetch, Reservation};
 use crate::session::Session;
 
 /// An election by name.
@@ -74,6 +75,7 @@ impl Election {
         LeaderObserver {
             election: self.clone(),
             begun: Arc::new(ProcessLocal::new(Mutex::new(None))),
+            prefetch: Prefetch::new(),
         }
     }
 
@@ -88,6 +90,7 @@ impl Election {
 pub struct LeaderObserver {
     election: Election,
     begun: Arc<ProcessLocal<Mutex<Option<client::Observer>>>>,
+    prefetch: Arc<Prefetch<LeaderEvent>>,
 }
 
 impl LeaderObserver {
@@ -95,7 +98,7 @@ impl LeaderObserver {
     ///
     /// # Errors
     /// `DeadlineExceeded`: there was no change within `limit`. See [`client::Observer::next`].
-    pub fn next(&self, limit: Option<Duration>) -> Call<LeaderEvent> {
+    pub fn next(&self, limit: Option<Duration>) -> Call<Reservation<LeaderEvent>> {
         let this = self.clone();
         Call::new(async move {
             let mut begun = this.begun.get().ok_or_else(Error::forked)?.lock().await;
@@ -103,7 +106,9 @@ impl LeaderObserver {
                 Some(observer) => observer,
                 none => none.insert(this.election.get()?.observe()),
             };
-            Ok(observer.next().await?)
+            let fetch = async { Ok(Some(vec![observer.next().await?])) };
+            let reserved = this.prefetch.reserve(fetch).await?;
+            Ok(reserved.expect("an observer never ends"))
         })
         .within(limit, |limit| {
             Error::deadline_exceeded(format!("no change within {limit:?}"))

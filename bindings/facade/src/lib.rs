@@ -50,6 +50,7 @@ pub mod logs;
 mod maintenance;
 mod patience;
 pub mod platform;
+mod prefetch;
 mod recipes;
 mod refused;
 mod registry;
@@ -88,6 +89,7 @@ pub use keystead_client::{
 };
 pub use keystead_client::{Granted, Tick, mutex, serde_json};
 pub use lock::{Guard, Lock};
+pub use prefetch::Reservation;
 pub use recipes::{Barrier, Queue, RwLock, Semaphore};
 pub use refused::Refused;
 pub use registry::{Registration, Resolver};

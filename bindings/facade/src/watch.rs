@@ -12,49 +12,61 @@ use crate::call::Call;
 use crate::client::Client;
 use crate::error::Error;
 use crate::fork::ProcessLocal;
+use crate::prefetch::{Prefetch, Reservation};
 
 /// A running watch. Dropping the last clone ends it. A forked child cannot use it.
 #[derive(Clone)]
-pub struct Watcher(Arc<ProcessLocal<client::Watcher>>);
+pub struct Watcher(Arc<ProcessLocal<(client::Watcher, Arc<Prefetch<Notice>>)>>);
 
 impl Client {
     /// Watches keys. When the call returns, the server has started the watch.
     pub fn watch(&self, watch: Watch) -> Call<Watcher> {
         self.call(|client| async move {
-            Ok(Watcher(Arc::new(ProcessLocal::new(
-                client.watch(watch).await?,
-            ))))
+            let parts = (client.watch(watch).await?, Prefetch::new());
+            Ok(Watcher(Arc::new(ProcessLocal::new(parts))))
         })
     }
 }
 
 impl Watcher {
-    /// Waits for the next notices and returns those that have arrived, up to `most` changes or slightly more. Cancelling the call loses no
+    /// Waits for the next notices and reserves those that have arrived, up to `most` changes or slightly more. Cancelling the call loses no
     /// notice.
     ///
     /// # Errors
     /// `DeadlineExceeded`: there was no notice within `limit`. If the watch has failed, the error that ended it, once.
-    pub fn next_batch(&self, most: usize, limit: Option<Duration>) -> Call<Option<Vec<Notice>>> {
+    pub fn next_batch(
+        &self,
+        most: usize,
+        limit: Option<Duration>,
+    ) -> Call<Option<Reservation<Notice>>> {
         let this = self.clone();
         Call::new(async move {
-            let watcher = this.0.get().ok_or_else(Error::forked)?;
-            Ok(watcher.next_batch(most).await?)
+            let (watcher, prefetch) = this.0.get().ok_or_else(Error::forked)?;
+            let fetch = async { Ok(watcher.next_batch(most).await?) };
+            prefetch.reserve(fetch).await
         })
         .within(limit, |limit| {
             Error::deadline_exceeded(format!("no change within {limit:?}"))
         })
     }
 
+    /// Takes a notice that an earlier batch has left. `None` in a forked child.
+    pub fn prefetched(&self) -> Option<Notice> {
+        let (_, prefetch) = self.0.get()?;
+        prefetch.try_reserve().map(Reservation::first)
+    }
+
     /// Cancels the watch and drops the notices that were not read.
     pub fn cancel(&self) {
-        if let Some(watcher) = self.0.get() {
+        if let Some((watcher, prefetch)) = self.0.get() {
             watcher.cancel();
+            prefetch.cancel();
         }
     }
 
     /// How far the watch is behind the server. `None` in a forked child.
     pub fn lag(&self) -> Option<Lag> {
-        self.0.get().map(client::Watcher::lag)
+        self.0.get().map(|(watcher, _)| watcher.lag())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Caches. The program reads a copy of the keys in Kotlin; a subscription keeps it up to date.
 
-use keystead_facade::{Cache, CacheOptions, CacheSubscription, Client, Result};
+use keystead_facade::{Cache, CacheOptions, CacheSubscription, Client, Reservation, Result};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
@@ -32,7 +32,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Cache.next" => {
             let subscription: CacheSubscription = args.object()?;
             let next = subscription.next_batch(most(args)?, args.limit()?);
-            return Ok(Some(next.into()));
+            return Ok(Some(next.map(|it| it.map(Reservation::all)).into()));
         }
         _ => {}
     }

@@ -1,6 +1,6 @@
 //! Elections. `lock.rs` has the methods of a leadership.
 
-use keystead_facade::{Client, Election, LeaderObserver, Result};
+use keystead_facade::{Client, Election, LeaderObserver, Reservation, Result};
 
 use crate::arguments::Arguments;
 use crate::lock::owner;
@@ -22,7 +22,8 @@ fn election(args: &mut Arguments<'_>) -> Result<Election> {
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     if method == "Election.next" {
         let observer: LeaderObserver = args.object()?;
-        return Ok(Some(observer.next(args.limit()?).into()));
+        let next = observer.next(args.limit()?);
+        return Ok(Some(next.map(Reservation::first).into()));
     }
     let election = election(args)?;
     Ok(Some(match method {

@@ -1,6 +1,6 @@
 //! Watches.
 
-use keystead_facade::{Client, Error, OnGap, Result, Watch, Watcher, arguments};
+use keystead_facade::{Client, Error, OnGap, Reservation, Result, Watch, Watcher, arguments};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
@@ -19,7 +19,10 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     }
     let watcher: Watcher = args.object()?;
     Ok(Some(match method {
-        "Watch.next" => watcher.next_batch(most(args)?, args.limit()?).into(),
+        "Watch.next" => {
+            let next = watcher.next_batch(most(args)?, args.limit()?);
+            next.map(|it| it.map(Reservation::all)).into()
+        }
         "Watch.lag" => Method::now(watcher.lag()),
         _ => return Ok(None),
     }))

@@ -6,12 +6,12 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 
-use crate::answer::{answers, list};
+use crate::answer::{Answer as _, answers};
 use crate::args::{self, Data, Length, Natural, count, keys, one_key};
 use crate::call::Call;
 use crate::client::Client;
 use crate::errors::to_exception;
-use crate::notices::events;
+use crate::notices::{events, unknown};
 use crate::records::{KeyValue, kvs};
 use crate::watch::lag;
 
@@ -116,6 +116,10 @@ impl CacheSubscription {
         Ok(self.0.next_batch(args::most(most)?, timeout).into())
     }
 
+    fn prefetched(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.0.prefetched().to_python(py)
+    }
+
     fn cancel(&self) {
         self.0.cancel();
     }
@@ -125,25 +129,19 @@ fn view(py: Python<'_>, view: CacheView) -> PyResult<View> {
     Ok((view.revision, kvs(py, view.kvs)?))
 }
 
-/// Notices as tuples: the kind, the revision, and keys or changes. Skips kinds that a newer client adds.
-fn cache_notices(py: Python<'_>, notices: Vec<CacheNotice>) -> PyResult<Py<PyAny>> {
-    let mut each = Vec::with_capacity(notices.len());
-    for notice in notices {
-        each.push(match notice {
-            CacheNotice::State(state) => {
-                ("state", state.revision, kvs(py, state.kvs)?).into_py_any(py)?
-            }
-            CacheNotice::Changes {
-                revision,
-                events: changes,
-            } => ("changes", revision, events(py, changes)?).into_py_any(py)?,
-            _ => continue,
-        });
+/// A notice as a tuple: the kind, the revision, and keys or changes.
+fn cache_notice(py: Python<'_>, notice: CacheNotice) -> PyResult<Py<PyAny>> {
+    match notice {
+        CacheNotice::State(state) => ("state", state.revision, kvs(py, state.kvs)?).into_py_any(py),
+        CacheNotice::Changes {
+            revision,
+            events: changes,
+        } => ("changes", revision, events(py, changes)?).into_py_any(py),
+        other => Err(unknown(&other)),
     }
-    list(py, each)
 }
 
 answers! {
-    Vec<facade::CacheNotice> => |py, it| cache_notices(py, it)?;
+    facade::CacheNotice => |py, it| cache_notice(py, it)?;
     facade::Cache => |_, it| Cache::from(it);
 }

@@ -28,6 +28,7 @@ mod recipes;
 mod records;
 mod registry;
 mod rescued;
+mod reservation;
 mod server;
 mod session;
 mod stm;

@@ -1,8 +1,11 @@
 //! The notices of a watch.
 
+use std::fmt::Debug;
+
 use keystead_facade as facade;
 use keystead_facade::words::{Word as _, reset_cause};
 use keystead_facade::{EventKind, Notice};
+use pyo3::exceptions::PyNotImplementedError;
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyString, PyTuple, PyType};
@@ -159,17 +162,8 @@ pub(crate) struct Diff {
 
 record!(Diff: "cause", "revision", "events", "last");
 
-/// A list of notices. Skips kinds that a newer client adds.
-fn notices(py: Python<'_>, notices: Vec<Notice>) -> PyResult<Py<PyAny>> {
-    let each = notices
-        .into_iter()
-        .filter_map(|it| notice(py, it).transpose());
-    let each: Vec<Py<PyAny>> = each.collect::<PyResult<_>>()?;
-    Ok(PyList::new(py, each)?.into_any().unbind())
-}
-
-fn notice(py: Python<'_>, notice: Notice) -> PyResult<Option<Py<PyAny>>> {
-    Ok(Some(match notice {
+fn notice(py: Python<'_>, notice: Notice) -> PyResult<Py<PyAny>> {
+    Ok(match notice {
         Notice::Events {
             revision,
             events: changes,
@@ -226,8 +220,13 @@ fn notice(py: Python<'_>, notice: Notice) -> PyResult<Option<Py<PyAny>>> {
             )?
             .into_any()
         }
-        _ => return Ok(None),
-    }))
+        other => return Err(unknown(&other)),
+    })
+}
+
+/// The error for a kind of notice that the client has and this binding lacks.
+pub(crate) fn unknown(notice: &impl Debug) -> PyErr {
+    PyNotImplementedError::new_err(format!("an unknown notice: {notice:?}"))
 }
 
 /// A list of changes.
@@ -238,5 +237,5 @@ pub(crate) fn events(py: Python<'_>, events: Vec<facade::Event>) -> PyResult<Py<
 }
 
 answers! {
-    Vec<facade::Notice> => |py, it| notices(py, it)?;
+    facade::Notice => |py, it| notice(py, it)?;
 }

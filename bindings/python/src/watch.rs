@@ -5,7 +5,7 @@ use keystead_facade::{OnGap, Watch, arguments};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
-use crate::answer::answers;
+use crate::answer::{Answer as _, answers};
 use crate::args::{self, Data, Length, Natural, count, keys, refused};
 use crate::call::Call;
 use crate::client::Client;
@@ -77,6 +77,10 @@ impl Watcher {
     fn next_batch(&self, most: &Bound<'_, PyAny>, timeout: Option<Length>) -> PyResult<Call> {
         let timeout = timeout.map(|limit| limit.0);
         Ok(self.0.next_batch(args::most(most)?, timeout).into())
+    }
+
+    fn prefetched(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.0.prefetched().to_python(py)
     }
 
     fn cancel(&self) {

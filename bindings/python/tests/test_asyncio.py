@@ -150,3 +150,32 @@ def test_the_thread_that_serves_a_loop_without_readers_ends_with_the_loop(keyste
         [relay] = runner.run(fly())
     relay.join(60)
     assert not relay.is_alive()
+
+
+async def cancel_when_answered(call):
+    """Cancels a call whose result has arrived, before its task wakes up."""
+    future = call.send(None)
+    while not future.done():
+        await asyncio.sleep(0.01)
+    del future
+    with pytest.raises(asyncio.CancelledError):
+        call.throw(asyncio.CancelledError())
+
+
+async def test_a_notice_that_arrives_together_with_a_cancellation_goes_to_the_next_call(other):
+    client = other.aio
+    async with client.watch("k") as watch, client.cache(prefix="k") as cache:
+        await client.put("k", "1")
+        streams = [watch, cache.subscribe(), client.election("e").observe()]
+        for stream in streams:
+            await cancel_when_answered(stream.next())
+        change, state, leader = [await stream.next(timeout=60) for stream in streams]
+        assert (change.events[0].value, state.kind, leader.kind) == (b"1", "state", "no_leader")
+
+
+async def test_tasks_that_share_a_watch_get_every_notice_once(other):
+    client = other.aio
+    revisions = [(await client.put("k", "v")).revision for _ in range(20)]
+    async with client.watch("k", start_revision=revisions[0]) as watch:
+        notices = await asyncio.gather(*(watch.next(timeout=60) for _ in revisions))
+    assert sorted(notice.revision for notice in notices) == revisions

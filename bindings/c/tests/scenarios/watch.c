@@ -1,6 +1,8 @@
 /* Watches. */
 #include "scenarios.h"
 
+#include <poll.h>
+
 /* A watch whose notices are taken one by one, although the library returns all that have arrived. */
 struct notices {
     ks_watcher *watcher;
@@ -28,11 +30,23 @@ static const ks_event *changes(struct notices *from, size_t expected) {
     return notice->events;
 }
 
+/* Cancels a call for the next notice while its result waits in a queue. */
+static void cancel_when_answered(ks_watcher *watcher) {
+    ks_queue *queue = keep(ks_queue_new(&error));
+    ks_call *call = ks_watch_next(watcher, 1);
+    check(ks_submit(call, queue, 0, &error));
+    struct pollfd answered = {.fd = ks_queue_descriptor(queue), .events = POLLIN};
+    check(poll(&answered, 1, 60000) == 1);
+    ks_completion completion;
+    check(ks_cancel(call) && !ks_queue_next(queue, &completion));
+}
+
 void a_watch_tells_every_change_in_order(void) {
     struct notices told = watch(client, ks_prefix(t("k/")), OPTIONS(ks_watch_options, .prev_kv = true));
     ok(ks_put(client, t("k/a"), t("1"), NULL));
     ok(ks_put(client, t("k/a"), t("2"), NULL));
     ok(ks_delete(client, ks_key(t("k/a")), NULL));
+    cancel_when_answered(told.watcher);
     const ks_event *first = changes(&told, 1), *second = changes(&told, 1), *third = changes(&told, 1);
     check(first->kind == KS_EVENT_KIND_PUT && same(first->kv.value, "1") && first->prev_kv == NULL);
     check(second->kind == KS_EVENT_KIND_PUT && same(second->kv.value, "2") && same(second->prev_kv->value, "1"));

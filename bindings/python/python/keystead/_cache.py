@@ -145,18 +145,14 @@ class SubscriptionVerbs:
 
     def __init__(self, native: Any) -> None:
         self._native = native
-        self._taken = []
 
     def cancel(self) -> None:
         """Cancels the subscription, which then returns nothing more. Never blocks."""
-        self._taken = []
         self._native.cancel()
 
-    def _first(self, batch):
-        if batch is None:
-            return None
-        self._taken = [cache_notice(each) for each in batch[:0:-1]]
-        return cache_notice(batch[0])
+
+def _first(reserved):
+    return None if reserved is None else cache_notice(reserved.first())
 
 
 class CacheSubscription(SubscriptionVerbs, Blocking):
@@ -166,9 +162,9 @@ class CacheSubscription(SubscriptionVerbs, Blocking):
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """
-        if self._taken:
-            return self._taken.pop()
-        return self._first(self._run(self._native.next_batch(1000, timeout)))
+        if (notice := self._native.prefetched()) is not None:
+            return cache_notice(notice)
+        return self._run(self._native.next_batch(1000, timeout), _first)
 
     def __iter__(self) -> Self:
         return self
@@ -195,9 +191,9 @@ class AsyncCacheSubscription(SubscriptionVerbs, OnLoop):
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """
-        if self._taken:
-            return self._taken.pop()
-        return self._first(await self._run(self._native.next_batch(1000, timeout)))
+        if (notice := self._native.prefetched()) is not None:
+            return cache_notice(notice)
+        return await self._run(self._native.next_batch(1000, timeout), _first)
 
     def __aiter__(self) -> Self:
         return self

@@ -94,6 +94,10 @@ class ElectionVerbs(Taking, PickledAsCall):
         return kind(request, lambda native: self._Guard(native, self._demand, Site()), function, str(self._demand))
 
 
+def _leader_event(reserved):
+    return LeaderEvent._make(reserved.first())
+
+
 class LeaderObserver(Blocking):
     """The leaders of an election. Iterating returns `LeaderEvent`s and never ends."""
 
@@ -102,7 +106,7 @@ class LeaderObserver(Blocking):
 
     def next(self, timeout: Length | None = None) -> LeaderEvent:
         """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds."""
-        return self._run(self._native.next(timeout), LeaderEvent._make)
+        return self._run(self._native.next(timeout), _leader_event)
 
     def __iter__(self) -> Self:
         return self
@@ -119,7 +123,7 @@ class AsyncLeaderObserver(OnLoop):
 
     def next(self, timeout: Length | None = None) -> Returns[LeaderEvent]:
         """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds."""
-        return self._run(self._native.next(timeout), LeaderEvent._make)
+        return self._run(self._native.next(timeout), _leader_event)
 
     def __aiter__(self) -> Self:
         return self

@@ -23,13 +23,11 @@ class WatchVerbs:
 
     def __init__(self, native: Any) -> None:
         self._native = native
-        # Notices that were fetched but not returned yet, in reverse order.
-        self._taken = []
         self._cancelled = False
 
     def cancel(self) -> None:
         """Ends the watch and drops the notices that were not read. Never blocks."""
-        self._taken, self._cancelled = [], True
+        self._cancelled = True
         self._native.cancel()
 
     def lag(self) -> Lag:
@@ -51,15 +49,13 @@ class WatchVerbs:
         _log.failure("a watch has ended, so its callback gets no more changes", error)
         return True
 
-    def _rest(self):
-        rest, self._taken = self._taken[::-1], []
-        return rest
 
-    def _first(self, batch):
-        if batch is None:
-            return None
-        self._taken = batch[:0:-1]
-        return batch[0]
+def _first(reserved):
+    return None if reserved is None else reserved.first()
+
+
+def _all(reserved):
+    return None if reserved is None else reserved.all()
 
 
 def _changes(notice):
@@ -86,15 +82,13 @@ class Watch(WatchVerbs, Blocking):
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
         seconds.
         """
-        if self._taken:
-            return self._taken.pop()
-        return self._first(self._run(self._native.next_batch(1000, timeout)))
+        if (notice := self._native.prefetched()) is not None:
+            return notice
+        return self._run(self._native.next_batch(1000, timeout), _first)
 
     def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        if self._taken:
-            return self._rest()
-        return self._run(self._native.next_batch(most, timeout))
+        return self._run(self._native.next_batch(most, timeout), _all)
 
     def events(self) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
@@ -158,16 +152,14 @@ class AsyncWatch(WatchVerbs, OnLoop):
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
         seconds.
         """
-        if self._taken:
-            return self._taken.pop()
-        return self._first(await self._run(self._native.next_batch(1000, timeout)))
+        if (notice := self._native.prefetched()) is not None:
+            return notice
+        return await self._run(self._native.next_batch(1000, timeout), _first)
 
     @awaited
     async def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        if self._taken:
-            return self._rest()
-        return await self._run(self._native.next_batch(most, timeout))
+        return await self._run(self._native.next_batch(most, timeout), _all)
 
     async def events(self) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing

@@ -1,0 +1,55 @@
+//! The result of a call that reads a stream. Python takes the notices only when no cancellation can come between that and their reader.
+
+use keystead_facade as facade;
+use keystead_facade::mutex::Mutex;
+use pyo3::exceptions::PyRuntimeError;
+use pyo3::prelude::*;
+
+use crate::answer::{Answer, list};
+
+/// The right to take notices, which can be used once.
+#[pyclass(frozen, module = "keystead._native")]
+pub(crate) struct Reservation(Mutex<Option<Box<dyn Reserved>>>);
+
+/// A reservation of any type of notice.
+trait Reserved: Send {
+    fn first(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>>;
+
+    fn all(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>>;
+}
+
+impl<T: Answer> Reserved for facade::Reservation<T> {
+    fn first(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        (*self).first().to_python(py)
+    }
+
+    fn all(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        let each = (*self).all().into_iter().map(|it| it.to_python(py));
+        list(py, each.collect::<PyResult<_>>()?)
+    }
+}
+
+impl<T: Answer> Answer for facade::Reservation<T> {
+    fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        let reservation = Reservation(Mutex::new(Some(Box::new(self))));
+        Ok(Py::new(py, reservation)?.into_any())
+    }
+}
+
+#[pymethods]
+impl Reservation {
+    fn first(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.take()?.first(py)
+    }
+
+    fn all(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.take()?.all(py)
+    }
+}
+
+impl Reservation {
+    fn take(&self) -> PyResult<Box<dyn Reserved>> {
+        let reserved = self.0.lock().take();
+        reserved.ok_or_else(|| PyRuntimeError::new_err("a reservation can be used only once"))
+    }
+}
