@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use keystead_state::Refusal;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 
 use crate::error::GrpcStatus;
 use crate::net::Call;
@@ -23,8 +23,10 @@ use crate::threads::task::spawn_local;
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 /// A little longer than clientv3's pause of 500 ms.
 const HOLD: Duration = Duration::from_millis(600);
-/// How long a refused stream is remembered at least. clientv3 waits so long for its first renewal.
+/// How long a refused stream is remembered at least. clientv3 waits that long for its first renewal.
 const MEMORY: Duration = Duration::from_secs(5);
+/// The most calls that wait after one refused stream. More callers than this leave the turns to chance anyway.
+const MOST_HELD: u8 = 16;
 
 /// The refusals of one shard.
 #[derive(Default)]
@@ -36,7 +38,8 @@ pub(super) struct RoleRefusals {
 
 struct RefusedStream {
     at: Instant,
-    is_repeated: bool,
+    /// How many more calls may wait.
+    holds_left: u8,
 }
 
 impl RoleRefusals {
@@ -48,11 +51,12 @@ impl RoleRefusals {
             }
             return call.refuse(&GrpcStatus::reopen(refusal));
         }
-        let Some(until) = go_client.and_then(|client| self.held_until(client)) else {
+        let timeout = call.metadata.timeout;
+        let Some(pause) = go_client.and_then(|client| self.hold(client, timeout)) else {
             return call.refuse(&refusal.into());
         };
         spawn_local(async move {
-            sleep_until(until).await;
+            sleep(pause).await;
             call.refuse(&refusal.into());
         });
     }
@@ -63,16 +67,21 @@ impl RoleRefusals {
             keepalives.retain(|_, refused| refused.at.elapsed() < MEMORY);
             self.pruned_at.set(Some(Instant::now()));
         }
+        let is_repeated = keepalives.contains_key(&client);
         let refused = RefusedStream {
             at: Instant::now(),
-            is_repeated: keepalives.contains_key(&client),
+            holds_left: if is_repeated { MOST_HELD } else { 0 },
         };
         keepalives.insert(client, refused);
     }
 
-    fn held_until(&self, client: SocketAddr) -> Option<Instant> {
-        let keepalives = self.keepalives.borrow();
-        let refused = keepalives.get(&client)?;
-        (refused.is_repeated && refused.at.elapsed() < HOLD).then(|| refused.at + HOLD)
+    /// How long a call must wait for its refusal. It never uses more than half of its time limit: at the deadline, the
+    /// client would not know whether its write has run.
+    fn hold(&self, client: SocketAddr, timeout: Option<Duration>) -> Option<Duration> {
+        let mut keepalives = self.keepalives.borrow_mut();
+        let refused = keepalives.get_mut(&client)?;
+        let left = HOLD.checked_sub(refused.at.elapsed())?;
+        refused.holds_left = refused.holds_left.checked_sub(1)?;
+        Some(timeout.map_or(left, |timeout| left.min(timeout / 2)))
     }
 }
