@@ -241,7 +241,8 @@ impl Record for Vec<CacheNotice> {
 }
 
 impl Answer for facade::Reservation<CacheNotice> {
-    fn answer(self) -> *mut c_void {
-        result(|arena| self.all().record(arena)).cast()
+    fn answer(self) -> facade::Result<*mut c_void> {
+        let taken = self.batch()?;
+        Ok(result(|arena| taken.record(arena)).cast())
     }
 }

@@ -11,14 +11,14 @@ use keystead_facade::{Bytes, Completions, Error, Guard, Op, Result};
 
 use crate::backlog::{self, STALL_SECS};
 use crate::callbacks::{self, Callback, ks_callback};
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, Settle};
 use crate::error::{ks_error, now, tell};
 use crate::exit::Permit;
 use crate::handles::{self, handle};
 use crate::panics::caught;
 use crate::queue::ks_queue;
 use crate::records::Answer;
-use crate::running::{Completed, Running, Settle};
+use crate::running::{Completed, Running};
 
 /// A request that was prepared but not sent. Run it once, with `ks_wait`, `ks_start` or `ks_submit`. Its handle ends with the call, and is not
 /// to be freed. `ks_free` is for a call that never runs; it cancels one that is running.
@@ -106,12 +106,13 @@ impl<T: Answer> Prepared for facade::Call<T> {
         delivery.started(op.clone());
         let done = (*self).wait_unless_cancelled(limit, op);
         // The call may have ended in the moment in which it was cancelled.
-        let delivered = delivery.deliver(|| done.map(Answer::answer));
+        delivery.settled(settle(done));
+        let delivered = delivery.deliver(|settle| settle());
         delivered.unwrap_or_else(|| Err(Error::interrupted()))
     }
 
     fn start(self: Box<Self>, settled: Box<dyn FnOnce(Settle) + Send>) -> Result<Op> {
-        (*self).start(|result| settled(Box::new(|| result.map(Answer::answer))))
+        (*self).start(|result| settled(settle(result)))
     }
 
     fn submit(
@@ -120,12 +121,15 @@ impl<T: Answer> Prepared for facade::Call<T> {
         running: Running,
         token: u64,
     ) -> Result<Op> {
-        (*self).submit(completions, move |result| Completed {
-            running,
-            token,
-            settle: Box::new(|| result.map(Answer::answer)),
+        (*self).submit(completions, move |result| {
+            running.delivery.settled(settle(result));
+            Completed { running, token }
         })
     }
+}
+
+fn settle<T: Answer>(result: Result<T>) -> Settle {
+    Box::new(|| result.and_then(Answer::answer))
 }
 
 /// Makes the handle of a call. A wrong argument makes a call that fails, so that a program looks for errors in one place.
@@ -216,9 +220,10 @@ pub unsafe extern "C" fn ks_start(
             shared.calls_back.store(true, Ordering::Relaxed);
             let permit = Permit::new();
             prepared.start(Box::new(move |settle| {
+                running.delivery.settled(settle);
                 callbacks.queue(move || {
                     permit.run(|| {
-                        running.deliver(|| callback.call(settle));
+                        running.deliver(|settle| callback.call(settle));
                     });
                 });
             }))

@@ -8,8 +8,8 @@ use keystead_facade::fork::OnePerProcess;
 use keystead_facade::{Error, Result, runtime};
 
 use crate::backlog;
+use crate::delivery::Settle;
 use crate::error::{ks_error, tell};
-use crate::running::Settle;
 
 /// Receives the result of a call, or its error; the other one is NULL. The program must free what it gets.
 pub type ks_callback =

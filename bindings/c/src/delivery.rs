@@ -1,9 +1,14 @@
 //! Decides whether the result of a running call still reaches the program, or `ks_cancel` comes first.
 
+use std::ffi::c_void;
+use std::mem::replace;
 use std::sync::Arc;
 
-use keystead_facade::Op;
 use keystead_facade::mutex::{Condvar, Mutex};
+use keystead_facade::{Op, Result};
+
+/// Converts a result for C. This runs where the result is delivered, because the program must free what it makes.
+pub(crate) type Settle = Box<dyn FnOnce() -> Result<*mut c_void> + Send>;
 
 /// The delivery of one result. Clones belong to the same call.
 #[derive(Clone, Default)]
@@ -15,6 +20,8 @@ enum Stage {
     #[default]
     Pending,
     Running(Op),
+    /// The result waits here, so that a cancellation drops it at once. It may hold a lock, or reserve a notice.
+    Settled(Settle),
     /// A callback runs on this thread. A cancellation may wait for its end.
     Delivering {
         thread: usize,
@@ -31,24 +38,32 @@ impl Delivery {
             Stage::Pending => *stage = Stage::Running(op),
             // It was cancelled before it began.
             Stage::Ended => op.cancel(),
-            Stage::Running(_) | Stage::Delivering { .. } => {}
+            Stage::Running(_) | Stage::Settled(_) | Stage::Delivering { .. } => {}
+        }
+    }
+
+    /// Keeps the result for [`Delivery::deliver`], unless the call was cancelled.
+    pub(crate) fn settled(&self, settle: Settle) {
+        let mut stage = self.0.0.lock();
+        if !matches!(*stage, Stage::Ended) {
+            *stage = Stage::Settled(settle);
         }
     }
 
     /// Runs `deliver` unless the call was cancelled. A cancellation by another thread waits until it has returned.
-    pub(crate) fn deliver<T>(&self, deliver: impl FnOnce() -> T) -> Option<T> {
+    pub(crate) fn deliver<T>(&self, deliver: impl FnOnce(Settle) -> T) -> Option<T> {
         let (stage, changed) = &*self.0;
         let mut now = stage.lock();
-        if matches!(*now, Stage::Ended) {
+        let Stage::Settled(settle) = replace(&mut *now, Stage::Ended) else {
             return None;
-        }
+        };
         *now = Stage::Delivering {
             thread: this_thread(),
             awaited: false,
         };
         drop(now);
-        let delivered = deliver();
-        let before = std::mem::replace(&mut *stage.lock(), Stage::Ended);
+        let delivered = deliver(settle);
+        let before = replace(&mut *stage.lock(), Stage::Ended);
         // To notify costs a system call, even if no thread waits.
         if matches!(before, Stage::Delivering { awaited: true, .. }) {
             changed.notify_all();
@@ -61,7 +76,7 @@ impl Delivery {
         let (stage, changed) = &*self.0;
         let mut now = stage.lock();
         match &mut *now {
-            Stage::Pending => {}
+            Stage::Pending | Stage::Settled(_) => {}
             Stage::Running(op) => op.cancel(),
             Stage::Delivering { thread, awaited } if *thread != this_thread() => {
                 *awaited = true;
@@ -70,7 +85,8 @@ impl Delivery {
             }
             Stage::Delivering { .. } | Stage::Ended => return false,
         }
-        *now = Stage::Ended;
+        let dropped = replace(&mut *now, Stage::Ended);
+        drop((now, dropped));
         true
     }
 }

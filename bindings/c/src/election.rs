@@ -121,7 +121,8 @@ impl Record for LeaderEvent {
 }
 
 impl Answer for facade::Reservation<LeaderEvent> {
-    fn answer(self) -> *mut c_void {
-        result(|arena| self.first().record(arena)).cast()
+    fn answer(self) -> facade::Result<*mut c_void> {
+        let taken = self.first()?;
+        Ok(result(|arena| taken.record(arena)).cast())
     }
 }

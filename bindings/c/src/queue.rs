@@ -84,12 +84,8 @@ pub unsafe extern "C" fn ks_queue_next(
     let next = || -> Result<Option<ks_completion>> {
         let queue = handles::get(queue)?;
         while let Some(completed) = queue.next() {
-            let Completed {
-                running,
-                token,
-                settle,
-            } = completed;
-            if let Some(settled) = running.deliver(settle) {
+            let Completed { running, token } = completed;
+            if let Some(settled) = running.deliver(|settle| settle()) {
                 let mut error = std::ptr::null_mut();
                 // SAFETY: `error` may be written to.
                 unsafe { tell(&mut error, settled.as_ref().err()) };

@@ -5,26 +5,32 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use keystead_facade as facade;
-use keystead_facade::{Bytes, OpResult};
+use keystead_facade::{Bytes, OpResult, Result};
 
 use crate::arguments::{ks_bytes, ms};
 use crate::memory::{Arena, result};
 
 /// The result of a call.
 pub(crate) trait Answer: Send + 'static {
-    /// The pointer that the program gets.
-    fn answer(self) -> *mut c_void;
+    /// The pointer that the program gets, or the error that a reservation holds.
+    fn answer(self) -> Result<*mut c_void>;
 }
 
 impl Answer for () {
-    fn answer(self) -> *mut c_void {
-        std::ptr::null_mut()
+    fn answer(self) -> Result<*mut c_void> {
+        Ok(std::ptr::null_mut())
     }
 }
 
 impl<T: Answer> Answer for Option<T> {
-    fn answer(self) -> *mut c_void {
-        self.map_or(std::ptr::null_mut(), Answer::answer)
+    fn answer(self) -> Result<*mut c_void> {
+        self.map_or(Ok(std::ptr::null_mut()), Answer::answer)
+    }
+}
+
+impl Answer for facade::Reservation<Vec<facade::KeyValue>> {
+    fn answer(self) -> Result<*mut c_void> {
+        self.first()?.answer()
     }
 }
 
@@ -40,9 +46,9 @@ pub(crate) trait Record {
 macro_rules! answers {
     ($($type:ty),+ $(,)?) => {$(
         impl $crate::records::Answer for $type {
-            fn answer(self) -> *mut std::ffi::c_void {
+            fn answer(self) -> keystead_facade::Result<*mut std::ffi::c_void> {
                 use $crate::records::Record as _;
-                $crate::memory::result(|arena| self.record(arena)).cast()
+                Ok($crate::memory::result(|arena| self.record(arena)).cast())
             }
         }
     )+};
@@ -53,8 +59,8 @@ pub(crate) use answers;
 macro_rules! answers_with_handle {
     ($($type:ty => $handle:ty),+ $(,)?) => {$(
         impl $crate::records::Answer for $type {
-            fn answer(self) -> *mut std::ffi::c_void {
-                $crate::handles::add::<$handle>(self.into()).cast()
+            fn answer(self) -> keystead_facade::Result<*mut std::ffi::c_void> {
+                Ok($crate::handles::add::<$handle>(self.into()).cast())
             }
         }
     )+};
@@ -435,25 +441,25 @@ fn number(number: i64) -> *mut c_void {
 }
 
 impl Answer for i64 {
-    fn answer(self) -> *mut c_void {
-        number(self)
+    fn answer(self) -> Result<*mut c_void> {
+        Ok(number(self))
     }
 }
 
 impl Answer for bool {
-    fn answer(self) -> *mut c_void {
-        number(self.into())
+    fn answer(self) -> Result<*mut c_void> {
+        Ok(number(self.into()))
     }
 }
 
 impl Answer for Duration {
-    fn answer(self) -> *mut c_void {
-        number(ms(self))
+    fn answer(self) -> Result<*mut c_void> {
+        Ok(number(ms(self)))
     }
 }
 
 impl Answer for facade::Loss {
-    fn answer(self) -> *mut c_void {
-        number(self as i64)
+    fn answer(self) -> Result<*mut c_void> {
+        Ok(number(self as i64))
     }
 }

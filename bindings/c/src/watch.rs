@@ -357,7 +357,8 @@ impl Record for Vec<Notice> {
 }
 
 impl Answer for facade::Reservation<Notice> {
-    fn answer(self) -> *mut c_void {
-        result(|arena| self.all().record(arena)).cast()
+    fn answer(self) -> facade::Result<*mut c_void> {
+        let taken = self.batch()?;
+        Ok(result(|arena| taken.record(arena)).cast())
     }
 }

@@ -130,7 +130,7 @@ impl Cache {
 }
 
 impl CacheSubscription {
-    /// Waits for the next notices and reserves at most `most`. Cancelling the call loses no notice.
+    /// Waits for the next notices and reserves them, up to `most` changes or slightly more. Cancelling the call loses no notice.
     ///
     /// # Errors
     /// `DeadlineExceeded`: there was no notice within `limit`. If the cache has failed, the error that ended it.
@@ -143,17 +143,20 @@ impl CacheSubscription {
         Call::new(async move {
             let (subscription, prefetch) = this.0.get().ok_or_else(Error::forked)?;
             let fetch = async { Ok(subscription.next_batch(most).await?) };
-            prefetch.reserve(fetch).await
+            Ok(prefetch.reserve(most, fetch).await)
         })
         .within(limit, |limit| {
             Error::deadline_exceeded(format!("no change within {limit:?}"))
         })
     }
 
-    /// Takes a notice that an earlier batch has left. `None` in a forked child.
-    pub fn prefetched(&self) -> Option<CacheNotice> {
-        let (_, prefetch) = self.0.get()?;
-        prefetch.try_reserve().map(Reservation::first)
+    /// Takes a notice that an earlier batch has left, if there is one.
+    ///
+    /// # Errors
+    /// As for `next_batch`.
+    pub fn prefetched(&self) -> Result<Option<CacheNotice>> {
+        let (_, prefetch) = self.0.get().ok_or_else(Error::forked)?;
+        prefetch.try_take()
     }
 
     /// Cancels the subscription; it returns no more notices.

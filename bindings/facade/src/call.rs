@@ -56,10 +56,19 @@ impl<T: Send + 'static> Call<T> {
 
     /// The same call with what `convert` makes of its result. `convert` runs on the I/O thread and must not block.
     pub fn map<U: Send + 'static>(self, convert: impl FnOnce(T) -> U + Send + 'static) -> Call<U> {
+        self.try_map(|value| Ok(convert(value)))
+    }
+
+    /// Like [`Call::map`], for a conversion that can fail.
+    pub fn try_map<U: Send + 'static>(
+        self,
+        convert: impl FnOnce(T) -> Result<U> + Send + 'static,
+    ) -> Call<U> {
         let Some(prepared) = self.0.take() else {
             return Call::failed(Error::forked());
         };
-        Call::new(prepared.into_work().map_ok(|value| convert(restore(value))))
+        let work = prepared.into_work();
+        Call::new(async { convert(restore(work.await?)) })
     }
 
     /// Starts the call now, and returns a call that waits for its result. Cancelling or dropping that one does not cancel this one.

@@ -107,7 +107,7 @@ impl LeaderObserver {
                 none => none.insert(this.election.get()?.observe()),
             };
             let fetch = async { Ok(Some(vec![observer.next().await?])) };
-            let reserved = this.prefetch.reserve(fetch).await?;
+            let reserved = this.prefetch.reserve(1, fetch).await;
             Ok(reserved.expect("an observer never ends"))
         })
         .within(limit, |limit| {

@@ -1,7 +1,7 @@
 //! Keeps the notices of a stream until the program really receives them.
 //!
 //! A cancellation or a timeout can cross a call's result, which is then dropped. So the result of a call that reads a stream is only a
-//! [`Reservation`], and the binding takes the notices when it hands them over.
+//! [`Reservation`], and the binding takes the notices once the result can no longer be dropped. The pages of a scan count as notices.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -13,17 +13,18 @@ use tokio::sync::Notify;
 use crate::error::Result;
 use crate::fork::ProcessLocal;
 
-/// The notices that were fetched from the client and not taken yet. It fetches only while all of them are reserved, which bounds it.
+/// The notices and errors that were fetched from the client and not taken yet. It fetches only while all of them are reserved, which
+/// bounds it.
 pub(crate) struct Prefetch<T> {
     state: Mutex<State<T>>,
     /// Held by the one call that may fetch, so that batches keep their order.
     fetching: tokio::sync::Mutex<()>,
-    /// Notified when a reservation is dropped unused.
+    /// Notified when a reservation ends.
     released: Notify,
 }
 
 struct State<T> {
-    notices: VecDeque<T>,
+    notices: VecDeque<Result<T>>,
     /// The number of reservations. It never exceeds the number of notices.
     reserved: usize,
     is_cancelled: bool,
@@ -33,6 +34,8 @@ struct State<T> {
 pub struct Reservation<T> {
     /// `None` once it was used.
     prefetch: Option<Arc<Prefetch<T>>>,
+    /// The most notices that [`Reservation::batch`] takes.
+    most: usize,
     here: ProcessLocal<()>,
 }
 
@@ -54,68 +57,100 @@ impl<T> Prefetch<T> {
     /// return an empty batch.
     pub(crate) async fn reserve(
         self: &Arc<Self>,
+        most: usize,
         fetch: impl Future<Output = Result<Option<Vec<T>>>>,
-    ) -> Result<Option<Reservation<T>>> {
+    ) -> Option<Reservation<T>> {
         let _fetching = self.fetching.lock().await;
         let mut fetch = pin!(fetch);
-        let fetched = loop {
+        let mut has_ended = false;
+        loop {
             let released = self.released.notified();
-            if let Some(reservation) = self.try_reserve() {
-                return Ok(Some(reservation));
+            {
+                let mut state = self.state.lock();
+                if state.has_spare() {
+                    return Some(self.reservation(&mut state, most));
+                }
+                // The end must not overtake a notice whose reservation may still be dropped.
+                if has_ended && (state.reserved == 0 || state.is_cancelled) {
+                    return None;
+                }
             }
-            tokio::select! {
+            let fetched = tokio::select! {
                 biased;
-                () = released => {}
-                fetched = &mut fetch => break fetched?,
-            }
-        };
-        Ok(fetched.map(|batch| {
+                () = released => continue,
+                fetched = &mut fetch, if !has_ended => fetched,
+            };
             let mut state = self.state.lock();
-            state.notices.extend(batch);
-            self.reservation(&mut state)
-        }))
+            match fetched {
+                Ok(Some(batch)) => state.notices.extend(batch.into_iter().map(Ok)),
+                Err(error) => state.notices.push_back(Err(error)),
+                Ok(None) => {
+                    has_ended = true;
+                    continue;
+                }
+            }
+            return Some(self.reservation(&mut state, most));
+        }
     }
 
-    /// Reserves a notice that was fetched earlier.
-    pub(crate) fn try_reserve(self: &Arc<Self>) -> Option<Reservation<T>> {
+    /// Takes a notice that was fetched earlier, if there is one.
+    pub(crate) fn try_take(&self) -> Result<Option<T>> {
         let mut state = self.state.lock();
-        let has_spare = !state.is_cancelled && state.notices.len() > state.reserved;
-        has_spare.then(|| self.reservation(&mut state))
+        let spare = state.has_spare().then(|| state.notices.pop_front());
+        spare.flatten().transpose()
     }
 
     /// Drops the notices that are not reserved.
     pub(crate) fn cancel(&self) {
-        let state = &mut *self.state.lock();
+        let mut state = self.state.lock();
         state.is_cancelled = true;
-        state.notices.truncate(state.reserved);
+        let reserved = state.reserved;
+        state.notices.truncate(reserved);
+        drop(state);
+        self.released.notify_waiters();
     }
 
-    fn reservation(self: &Arc<Self>, state: &mut State<T>) -> Reservation<T> {
+    fn reservation(self: &Arc<Self>, state: &mut State<T>, most: usize) -> Reservation<T> {
         state.reserved += 1;
         Reservation {
             prefetch: Some(self.clone()),
+            most,
             here: ProcessLocal::new(()),
         }
     }
 }
 
+impl<T> State<T> {
+    fn has_spare(&self) -> bool {
+        !self.is_cancelled && self.notices.len() > self.reserved
+    }
+}
+
 impl<T> Reservation<T> {
     /// Takes the oldest notice.
-    pub fn first(self) -> T {
-        self.take(1).pop().expect("a notice is reserved")
+    ///
+    /// # Errors
+    /// The stream's error, if that comes next.
+    pub fn first(mut self) -> Result<T> {
+        self.most = 1;
+        Ok(self.batch()?.pop().expect("a batch is not empty"))
     }
 
-    /// Takes all notices, but leaves one for each other reservation.
-    pub fn all(self) -> Vec<T> {
-        self.take(usize::MAX)
-    }
-
-    fn take(mut self, most: usize) -> Vec<T> {
+    /// Takes the notices up to the next error, but leaves one for each other reservation.
+    ///
+    /// # Errors
+    /// The stream's error, if that comes next.
+    pub fn batch(mut self) -> Result<Vec<T>> {
         let prefetch = self.prefetch.take().expect("it is used only once");
         let mut state = prefetch.state.lock();
         state.reserved -= 1;
-        let count = most.min(state.notices.len() - state.reserved);
-        state.notices.drain(..count).collect()
+        let most = self.most.min(state.notices.len() - state.reserved);
+        let sound = state.notices.iter().take(most).take_while(|it| it.is_ok());
+        let count = sound.count().max(1);
+        let batch = state.notices.drain(..count).collect();
+        drop(state);
+        prefetch.released.notify_waiters();
+        batch
     }
 }
 
@@ -131,47 +166,69 @@ impl<T> Drop for Reservation<T> {
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
+    use std::future::{pending, ready};
 
     use futures::FutureExt as _;
 
     use super::*;
+    use crate::error::Error;
 
-    fn fetched(prefetch: &Arc<Prefetch<u8>>, batch: &[u8]) -> Reservation<u8> {
-        let reserving = prefetch.reserve(async { Ok(Some(batch.to_vec())) });
-        reserved(reserving.now_or_never())
+    fn fetched(prefetch: &Arc<Prefetch<u8>>, result: Result<Vec<u8>>) -> Reservation<u8> {
+        reserved(prefetch.reserve(3, ready(result.map(Some))))
     }
 
-    fn reserved(polled: Option<Result<Option<Reservation<u8>>>>) -> Reservation<u8> {
-        let result = polled.expect("it does not wait");
-        result.ok().flatten().expect("there is a notice")
+    fn reserved(reserving: impl Future<Output = Option<Reservation<u8>>>) -> Reservation<u8> {
+        let reserved = reserving.now_or_never().expect("it does not wait");
+        reserved.expect("there is a notice")
     }
 
     #[test]
     fn a_reservation_that_is_dropped_wakes_the_next_reader() {
         let prefetch = Prefetch::new();
-        let crossed = fetched(&prefetch, &[1]);
-        let mut next = pin!(prefetch.reserve(pending()));
+        let crossed = fetched(&prefetch, Ok(vec![1]));
+        let mut next = pin!(prefetch.reserve(3, pending()));
         assert!(next.as_mut().now_or_never().is_none());
         drop(crossed);
-        assert_eq!(reserved(next.now_or_never()).all(), [1]);
+        assert_eq!(reserved(next).batch().ok(), Some(vec![1]));
     }
 
     #[test]
     fn notices_keep_their_order_and_every_reservation_gets_one() {
         let prefetch = Prefetch::new();
-        let earlier = fetched(&prefetch, &[1]);
-        assert_eq!(fetched(&prefetch, &[2, 3]).all(), [1, 2]);
-        assert!(prefetch.try_reserve().is_none());
-        assert_eq!(earlier.first(), 3);
+        let earlier = fetched(&prefetch, Ok(vec![1]));
+        let later = fetched(&prefetch, Ok(vec![2, 3]));
+        assert_eq!(later.batch().ok(), Some(vec![1, 2]));
+        assert_eq!(prefetch.try_take().ok(), Some(None));
+        assert_eq!(earlier.first().ok(), Some(3));
+    }
+
+    #[test]
+    fn a_batch_keeps_the_limit_of_its_own_call() {
+        let prefetch = Prefetch::new();
+        drop(fetched(&prefetch, Ok(vec![1, 2, 3])));
+        let next = reserved(prefetch.reserve(2, pending()));
+        assert_eq!(next.batch().ok(), Some(vec![1, 2]));
+    }
+
+    #[test]
+    fn neither_an_error_nor_the_end_overtakes_a_reserved_notice() {
+        let prefetch = Prefetch::new();
+        let crossed = [Ok(vec![1]), Err(Error::closed())].map(|it| fetched(&prefetch, it));
+        let mut next = pin!(prefetch.reserve(3, ready(Ok(None))));
+        assert!(next.as_mut().now_or_never().is_none());
+        drop(crossed);
+        assert_eq!(reserved(next).batch().ok(), Some(vec![1]));
+        assert!(prefetch.try_take().is_err());
+        let end = prefetch.reserve(3, ready(Ok(None))).now_or_never();
+        assert!(matches!(end, Some(None)));
     }
 
     #[test]
     fn a_cancellation_keeps_only_what_is_reserved() {
         let prefetch = Prefetch::new();
-        let reservation = fetched(&prefetch, &[1, 2]);
+        let reservation = fetched(&prefetch, Ok(vec![1, 2]));
         prefetch.cancel();
-        assert!(prefetch.try_reserve().is_none());
-        assert_eq!(reservation.all(), [1]);
+        assert_eq!(prefetch.try_take().ok(), Some(None));
+        assert_eq!(reservation.batch().ok(), Some(vec![1]));
     }
 }

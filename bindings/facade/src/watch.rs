@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 
 use crate::call::Call;
 use crate::client::Client;
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
 use crate::prefetch::{Prefetch, Reservation};
 
@@ -43,17 +43,20 @@ impl Watcher {
         Call::new(async move {
             let (watcher, prefetch) = this.0.get().ok_or_else(Error::forked)?;
             let fetch = async { Ok(watcher.next_batch(most).await?) };
-            prefetch.reserve(fetch).await
+            Ok(prefetch.reserve(most, fetch).await)
         })
         .within(limit, |limit| {
             Error::deadline_exceeded(format!("no change within {limit:?}"))
         })
     }
 
-    /// Takes a notice that an earlier batch has left. `None` in a forked child.
-    pub fn prefetched(&self) -> Option<Notice> {
-        let (_, prefetch) = self.0.get()?;
-        prefetch.try_reserve().map(Reservation::first)
+    /// Takes a notice that an earlier batch has left, if there is one.
+    ///
+    /// # Errors
+    /// As for `next_batch`.
+    pub fn prefetched(&self) -> Result<Option<Notice>> {
+        let (_, prefetch) = self.0.get().ok_or_else(Error::forked)?;
+        prefetch.try_take()
     }
 
     /// Cancels the watch and drops the notices that were not read.
@@ -82,6 +85,7 @@ pub struct Scanner {
     client: Client,
     scan: Scan,
     begun: Arc<ProcessLocal<Mutex<Option<client::Scanner>>>>,
+    prefetch: Arc<Prefetch<Vec<KeyValue>>>,
 }
 
 impl Scanner {
@@ -90,14 +94,15 @@ impl Scanner {
             client,
             scan,
             begun: Arc::new(ProcessLocal::new(Mutex::new(None))),
+            prefetch: Prefetch::new(),
         }
     }
 
-    /// Reads the next page.
+    /// Reads the next page and reserves it. Cancelling the call loses no page.
     ///
     /// # Errors
     /// See [`client::Scanner::next_batch`].
-    pub fn next_batch(&self) -> Call<Option<Vec<KeyValue>>> {
+    pub fn next_batch(&self) -> Call<Option<Reservation<Vec<KeyValue>>>> {
         let this = self.clone();
         Call::new(async move {
             let mut begun = this.begun.get().ok_or_else(Error::forked)?.lock().await;
@@ -105,7 +110,8 @@ impl Scanner {
                 Some(scanner) => scanner,
                 none => none.insert(this.client.get()?.scan(this.scan.clone())),
             };
-            Ok(scanner.next_batch().await?)
+            let fetch = async { Ok(scanner.next_batch().await?.map(|page| vec![page])) };
+            Ok(this.prefetch.reserve(1, fetch).await)
         })
     }
 }

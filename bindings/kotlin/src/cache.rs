@@ -32,7 +32,10 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Cache.next" => {
             let subscription: CacheSubscription = args.object()?;
             let next = subscription.next_batch(most(args)?, args.limit()?);
-            return Ok(Some(next.map(|it| it.map(Reservation::all)).into()));
+            return Ok(Some(
+                next.try_map(|it| it.map(Reservation::batch).transpose())
+                    .into(),
+            ));
         }
         _ => {}
     }

@@ -23,7 +23,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     if method == "Election.next" {
         let observer: LeaderObserver = args.object()?;
         let next = observer.next(args.limit()?);
-        return Ok(Some(next.map(Reservation::first).into()));
+        return Ok(Some(next.try_map(Reservation::first).into()));
     }
     let election = election(args)?;
     Ok(Some(match method {

@@ -2,7 +2,8 @@
 
 use keystead_facade::words::Word as _;
 use keystead_facade::{
-    Client, Compact, Expected, Put, Range, Result, Scan, Scanner, Sort, SortBy, arguments,
+    Client, Compact, Expected, Put, Range, Reservation, Result, Scan, Scanner, Sort, SortBy,
+    arguments,
 };
 
 use crate::arguments::Arguments;
@@ -17,7 +18,9 @@ impl Answer for Scanner {
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     if method == "Kv.nextPage" {
-        return Ok(Some(args.object::<Scanner>()?.next_batch().into()));
+        let next = args.object::<Scanner>()?.next_batch();
+        let page = next.try_map(|it| it.map(Reservation::first).transpose());
+        return Ok(Some(page.into()));
     }
     let client: Client = args.object()?;
     Ok(Some(match method {

@@ -21,7 +21,8 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     Ok(Some(match method {
         "Watch.next" => {
             let next = watcher.next_batch(most(args)?, args.limit()?);
-            next.map(|it| it.map(Reservation::all)).into()
+            next.try_map(|it| it.map(Reservation::batch).transpose())
+                .into()
         }
         "Watch.lag" => Method::now(watcher.lag()),
         _ => return Ok(None),

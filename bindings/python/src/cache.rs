@@ -6,9 +6,9 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 
-use crate::answer::{Answer as _, answers};
+use crate::answer::answers;
 use crate::args::{self, Data, Length, Natural, count, keys, one_key};
-use crate::call::Call;
+use crate::call::{Call, convert};
 use crate::client::Client;
 use crate::errors::to_exception;
 use crate::notices::{events, unknown};
@@ -117,7 +117,7 @@ impl CacheSubscription {
     }
 
     fn prefetched(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        self.0.prefetched().to_python(py)
+        convert(py, self.0.prefetched())
     }
 
     fn cancel(&self) {

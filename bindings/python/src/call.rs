@@ -71,7 +71,8 @@ impl<T: Answer> Prepared for facade::Call<T> {
     }
 }
 
-fn convert<T: Answer>(py: Python<'_>, result: facade::Result<T>) -> PyResult<Py<PyAny>> {
+/// The Python value of a result, or its exception.
+pub(crate) fn convert<T: Answer>(py: Python<'_>, result: facade::Result<T>) -> PyResult<Py<PyAny>> {
     match result {
         Ok(answer) => answer.to_python(py),
         Err(error) => Err(to_exception(py, error)),

@@ -1,4 +1,4 @@
-//! The result of a call that reads a stream. Python takes the notices only when no cancellation can come between that and their reader.
+//! The result of a call that reads a stream. Python takes the notices after its last `await`, where no cancellation can come.
 
 use keystead_facade as facade;
 use keystead_facade::mutex::Mutex;
@@ -6,6 +6,8 @@ use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 
 use crate::answer::{Answer, list};
+use crate::call::convert;
+use crate::errors::to_exception;
 
 /// The right to take notices, which can be used once.
 #[pyclass(frozen, module = "keystead._native")]
@@ -15,16 +17,17 @@ pub(crate) struct Reservation(Mutex<Option<Box<dyn Reserved>>>);
 trait Reserved: Send {
     fn first(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>>;
 
-    fn all(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>>;
+    fn batch(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>>;
 }
 
 impl<T: Answer> Reserved for facade::Reservation<T> {
     fn first(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        (*self).first().to_python(py)
+        convert(py, (*self).first())
     }
 
-    fn all(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        let each = (*self).all().into_iter().map(|it| it.to_python(py));
+    fn batch(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        let batch = (*self).batch().map_err(|error| to_exception(py, error))?;
+        let each = batch.into_iter().map(|it| it.to_python(py));
         list(py, each.collect::<PyResult<_>>()?)
     }
 }
@@ -42,8 +45,8 @@ impl Reservation {
         self.take()?.first(py)
     }
 
-    fn all(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        self.take()?.all(py)
+    fn batch(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.take()?.batch(py)
     }
 }
 

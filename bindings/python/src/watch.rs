@@ -5,9 +5,9 @@ use keystead_facade::{OnGap, Watch, arguments};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
-use crate::answer::{Answer as _, answers};
+use crate::answer::answers;
 use crate::args::{self, Data, Length, Natural, count, keys, refused};
-use crate::call::Call;
+use crate::call::{Call, convert};
 use crate::client::Client;
 
 /// A running watch.
@@ -80,7 +80,7 @@ impl Watcher {
     }
 
     fn prefetched(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        self.0.prefetched().to_python(py)
+        convert(py, self.0.prefetched())
     }
 
     fn cancel(&self) {

@@ -173,6 +173,19 @@ async def test_a_notice_that_arrives_together_with_a_cancellation_goes_to_the_ne
         assert (change.events[0].value, state.kind, leader.kind) == (b"1", "state", "no_leader")
 
 
+async def test_a_cancellation_takes_neither_a_page_nor_the_error_that_ends_a_watch(other):
+    client = other.aio
+    first, last = [(await client.put(key, "v")).revision for key in ("k/1", "k/2")]
+    scan = client.scan(prefix="k/", page=1)
+    await cancel_when_answered(anext(scan))
+    assert [kv.key async for kv in scan] == [b"k/1", b"k/2"]
+    await client.compact(last)
+    async with client.watch(prefix="k/", start_revision=first, on_gap="fail") as watch:
+        await cancel_when_answered(watch.next())
+        with pytest.raises(keystead.Compacted):
+            await watch.next(timeout=60)
+
+
 async def test_tasks_that_share_a_watch_get_every_notice_once(other):
     client = other.aio
     revisions = [(await client.put("k", "v")).revision for _ in range(20)]

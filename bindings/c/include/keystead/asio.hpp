@@ -56,6 +56,12 @@ public:
 
     net::awaitable<bool> ended() { return ended_.async_receive(net::use_awaitable); }
 
+    /// Cancels the call. Returns false if its result has come first.
+    bool cancel() {
+        running_.cancel();
+        return result_.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
+    }
+
     Result<T> result() { return result_.get(); }
 
 private:
@@ -70,12 +76,17 @@ private:
 }  // namespace detail
 
 /// Runs a call in a coroutine of Asio, which continues on its own executor. Cancelling the coroutine, or destroying its
-/// context, cancels the call.
+/// context, cancels the call, unless its result has come. Asio's operator `||` may drop such a result.
 template <class T>
 detail::net::awaitable<detail::Result<T>> awaitable(Call<T> call) {
     const auto executor = co_await detail::net::this_coro::executor;
     detail::AsioCall<T> running(call, executor);
-    co_await running.ended();
+    try {
+        co_await running.ended();
+    } catch (const std::exception&) {
+        // A result that has come may hold notices that no other call gets.
+        if (running.cancel()) throw;
+    }
     co_return running.result();
 }
 

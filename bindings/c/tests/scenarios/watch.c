@@ -37,8 +37,7 @@ static void cancel_when_answered(ks_watcher *watcher) {
     check(ks_submit(call, queue, 0, &error));
     struct pollfd answered = {.fd = ks_queue_descriptor(queue), .events = POLLIN};
     check(poll(&answered, 1, 60000) == 1);
-    ks_completion completion;
-    check(ks_cancel(call) && !ks_queue_next(queue, &completion));
+    check(ks_cancel(call));
 }
 
 void a_watch_tells_every_change_in_order(void) {
@@ -46,8 +45,9 @@ void a_watch_tells_every_change_in_order(void) {
     ok(ks_put(client, t("k/a"), t("1"), NULL));
     ok(ks_put(client, t("k/a"), t("2"), NULL));
     ok(ks_delete(client, ks_key(t("k/a")), NULL));
+    const ks_event *first = changes(&told, 1), *second = changes(&told, 1);
     cancel_when_answered(told.watcher);
-    const ks_event *first = changes(&told, 1), *second = changes(&told, 1), *third = changes(&told, 1);
+    const ks_event *third = changes(&told, 1);
     check(first->kind == KS_EVENT_KIND_PUT && same(first->kv.value, "1") && first->prev_kv == NULL);
     check(second->kind == KS_EVENT_KIND_PUT && same(second->kv.value, "2") && same(second->prev_kv->value, "1"));
     check(third->kind == KS_EVENT_KIND_DELETE && same(third->kv.key, "k/a") && third->kv.value.len == 0);

@@ -54,8 +54,8 @@ def _first(reserved):
     return None if reserved is None else reserved.first()
 
 
-def _all(reserved):
-    return None if reserved is None else reserved.all()
+def _batch(reserved):
+    return None if reserved is None else reserved.batch()
 
 
 def _changes(notice):
@@ -88,7 +88,7 @@ class Watch(WatchVerbs, Blocking):
 
     def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return self._run(self._native.next_batch(most, timeout), _all)
+        return self._run(self._native.next_batch(most, timeout), _batch)
 
     def events(self) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
@@ -159,7 +159,7 @@ class AsyncWatch(WatchVerbs, OnLoop):
     @awaited
     async def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return await self._run(self._native.next_batch(most, timeout), _all)
+        return await self._run(self._native.next_batch(most, timeout), _batch)
 
     async def events(self) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
@@ -226,7 +226,7 @@ class Scan(Blocking):
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
         if rest := list(self._page):
             yield rest
-        while (page := self._run(self._native.next_batch())) is not None:
+        while (page := self._run(self._native.next_batch(), _first)) is not None:
             yield page
 
     def __iter__(self) -> Self:
@@ -236,7 +236,7 @@ class Scan(Blocking):
         while True:
             for kv in self._page:
                 return kv
-            page = self._run(self._native.next_batch())
+            page = self._run(self._native.next_batch(), _first)
             if page is None:
                 raise StopIteration
             self._page = iter(page)
@@ -253,7 +253,7 @@ class AsyncScan(OnLoop):
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
         if rest := list(self._page):
             yield rest
-        while (page := await self._run(self._native.next_batch())) is not None:
+        while (page := await self._run(self._native.next_batch(), _first)) is not None:
             yield page
 
     def __aiter__(self) -> Self:
@@ -263,7 +263,7 @@ class AsyncScan(OnLoop):
         while True:
             for kv in self._page:
                 return kv
-            page = await self._run(self._native.next_batch())
+            page = await self._run(self._native.next_batch(), _first)
             if page is None:
                 raise StopAsyncIteration
             self._page = iter(page)
