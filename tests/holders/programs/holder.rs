@@ -41,6 +41,8 @@ async fn main() -> Result<()> {
                     orders.subscribe(),
                 ));
             }
+            // The attempt sees only the latest order, and must not miss a cancellation.
+            ["finish"] if *orders.borrow() == Order::Cancel => {}
             ["finish"] => drop(orders.send_replace(Order::Finish)),
             ["cancel"] => drop(orders.send_replace(Order::Cancel)),
             _ => break,
