@@ -11,7 +11,7 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
-use crate::records::{Answer, Record, answers_with_handle, ks_kv, records};
+use crate::records::{Answer, Record, answers, answers_with_handle, ks_kv, records};
 use crate::watch::{ks_event, ks_lag};
 
 /// A copy of a key range in memory. Freeing it ends it.
@@ -240,9 +240,10 @@ impl Record for Vec<CacheNotice> {
     }
 }
 
+answers!(Vec<CacheNotice>);
+
 impl Answer for facade::Reservation<CacheNotice> {
     fn answer(self) -> facade::Result<*mut c_void> {
-        let taken = self.batch()?;
-        Ok(result(|arena| taken.record(arena)).cast())
+        self.batch()?.answer()
     }
 }

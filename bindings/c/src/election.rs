@@ -11,8 +11,8 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::lock::{ks_guard, ks_lock_options, prepare_taking, wanted};
-use crate::memory::{Arena, result};
-use crate::records::{Answer, Record, ks_kv};
+use crate::memory::Arena;
+use crate::records::{Answer, Record, answers, ks_kv};
 
 /// # Safety
 /// The pointers are valid.
@@ -120,9 +120,10 @@ impl Record for LeaderEvent {
     }
 }
 
+answers!(LeaderEvent);
+
 impl Answer for facade::Reservation<LeaderEvent> {
     fn answer(self) -> facade::Result<*mut c_void> {
-        let taken = self.first()?;
-        Ok(result(|arena| taken.record(arena)).cast())
+        self.first()?.answer()
     }
 }

@@ -11,7 +11,7 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
-use crate::records::{Answer, Record, answers_with_handle, ks_kv, records};
+use crate::records::{Answer, Record, answers, answers_with_handle, ks_kv, records};
 
 /// A running watch. It survives lost connections and misses nothing: what it cannot deliver, it tells. Freeing it ends it.
 pub struct ks_watcher(());
@@ -356,9 +356,10 @@ impl Record for Vec<Notice> {
     }
 }
 
+answers!(Vec<Notice>);
+
 impl Answer for facade::Reservation<Notice> {
     fn answer(self) -> facade::Result<*mut c_void> {
-        let taken = self.batch()?;
-        Ok(result(|arena| taken.record(arena)).cast())
+        self.batch()?.answer()
     }
 }
