@@ -42,7 +42,7 @@ impl Delivery {
         }
     }
 
-    /// Keeps the result for [`Delivery::deliver`], unless the call was cancelled.
+    /// Stores the result of a finished call until the program receives it. Drops it if the call was cancelled.
     pub(crate) fn settled(&self, settle: Settle) {
         let mut stage = self.0.0.lock();
         if !matches!(*stage, Stage::Ended) {

@@ -70,7 +70,7 @@ impl<T> Prefetch<T> {
                 if state.has_spare() {
                     return Some(self.reservation(&mut state, most));
                 }
-                // The end must not overtake a notice whose reservation may still be dropped.
+                // Report the end of the stream only after the last notice: a dropped reservation gives its notice back.
                 if has_ended && (state.reserved == 0 || state.is_cancelled) {
                     return None;
                 }

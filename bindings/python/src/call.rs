@@ -71,7 +71,7 @@ impl<T: Answer> Prepared for facade::Call<T> {
     }
 }
 
-/// The Python value of a result, or its exception.
+/// Converts `Ok` to a Python value, and `Err` to a Python exception.
 pub(crate) fn convert<T: Answer>(py: Python<'_>, result: facade::Result<T>) -> PyResult<Py<PyAny>> {
     match result {
         Ok(answer) => answer.to_python(py),

@@ -62,9 +62,9 @@ struct State {
     delivered: i64,
     /// The watch was on a stream once, or begins with the state and needs none.
     started: bool,
-    /// A watcher that has read all notices takes the watch for disconnected.
+    /// `Disconnected` was delivered or is queued, and no later notice has ended that interruption.
     interruption_reported: bool,
-    /// The watcher has closed a gap since the stream task last examined the feed.
+    /// The watcher has just read the current state, so the stream task may reconnect without its backoff.
     gap_closed: bool,
     /// The latest error that kept the watch off a stream.
     failure: Option<Error>,

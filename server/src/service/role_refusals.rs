@@ -21,11 +21,12 @@ use crate::rpc::Streaming;
 use crate::threads::task::spawn_local;
 
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-/// A little longer than clientv3's pause of 500 ms.
+/// How long calls wait after a refused keepalive stream. clientv3 opens the next stream after 500 ms.
 const HOLD: Duration = Duration::from_millis(600);
 /// How long a refused stream is remembered at least. clientv3 waits that long for its first renewal.
 const MEMORY: Duration = Duration::from_secs(5);
-/// The most calls that wait after one refused stream. More callers than this leave the turns to chance anyway.
+/// The most calls that wait after one refused stream. With more concurrent calls, the client's choice of an endpoint is
+/// random enough for the stream to find the primary.
 const MOST_HELD: u8 = 16;
 
 /// The refusals of one shard.

@@ -330,7 +330,7 @@ impl SegmentPool {
     }
 
     /// Makes the change of a segment's name durable. Returns false if a full disk has refused the change. A failed sync is an
-    /// error even on a full disk, because a second one may succeed without storing the change.
+    /// error even on a full disk, because a repeated sync may report success without storing the change.
     fn sync_name(
         &self,
         operation: &'static str,
