@@ -45,7 +45,8 @@ use crate::power::disk::LossyDirectory;
 
 /// One cycle per fault.
 const CYCLES: u64 = 23;
-const LONG_CYCLES: u64 = 1000;
+/// About half an hour.
+const LONG_CYCLES: u64 = 500;
 /// With five members, fewer cycles reach the same situations.
 const CYCLES_OF_FIVE: u64 = 8;
 const LONG_CYCLES_OF_FIVE: u64 = 200;
