@@ -1,168 +1,165 @@
-"""Writes the Rust between a language and the Rust client, for the methods of api.toml that only forward their arguments."""
+"""Writes the Rust between each language and the facade, for the methods of forwarded.idl."""
 
 import re
-import tomllib
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Callable
+from operator import attrgetter
 
-from .source import BINDINGS, Files, Refused, by_hand, formatted, with_generated
+from . import idl
+from .idl import Method
+from .kinds import OBJECTS, Kind
+from .source import BINDINGS, Files, by_hand, formatted, with_generated
 
+_HEAD = "//! The calls that only pass their arguments on. `bindings/generate` writes this file from `bindings/forwarded.idl`.\n\n"
 
-class Kind(NamedTuple):
-    """How each layer takes an argument. `{0}` stands for its name."""
+Imports = dict[str, str]
+"""Modules, each with the names that generated code may use from it."""
 
-    rust: str
-    python: str
-    from_python: str
-    from_kotlin: str
-    c: str
-    from_c: str
-    misused: str
-
-
-_NATURAL = "keystead_facade::arguments::natural({0})?"
-KINDS = {
-    "Bytes": Kind(
-        "keystead_client::bytes::Bytes",
-        "crate::args::Data",
-        "{0}.0",
-        "args.bytes()?",
-        "crate::arguments::ks_bytes",
-        "unsafe {{ {0}.read() }}?",
-        "bytes()",
-    ),
-    "Flag": Kind("bool", "bool", "{0}", "args.flag()?", "crate::arguments::flag", "{0}.is_set()", "chance(2)"),
-    "LeaseId": Kind("i64", "crate::args::LeaseId", "{0}.0", "args.natural()?", "i64", _NATURAL, "integer()"),
-    "MemberId": Kind("u64", "crate::args::MemberId", "{0}.0", "args.member_id()?", "u64", "{0}", "(uint64_t)integer()"),
-    "Natural": Kind("i64", "crate::args::Natural", "{0}.0", "args.natural()?", "i64", _NATURAL, "integer()"),
-    "Text": Kind(
-        "String",
-        "String",
-        "{0}",
-        "args.text()?",
-        "*const std::ffi::c_char",
-        'unsafe {{ crate::arguments::text({0}, "the {0}") }}?',
-        "text()",
-    ),
+_FACADE: Imports = {
+    "std::path": "PathBuf",
+    "std::time": "Duration",
+    "keystead_client::bytes": "Bytes",
+    "crate::call": "Call",
+    "crate::client": "Client",
 }
-
-
-class Method(NamedTuple):
-    """An entry of api.toml with `forwards`."""
-
-    rust: str
-    arguments: dict[str, Kind]
-    result: str
-    kotlin: str
-    c: str
-    c_file: str
-    c_doc: str
-
-    def each(self, field: str) -> str:
-        """The arguments of a call, in the form of one field of `Kind`."""
-        return ", ".join(getattr(kind, field).format(name) for name, kind in self.arguments.items())
-
-    def declared(self, field: str) -> str:
-        """The parameters after the first, with the types of one field of `Kind`."""
-        return "".join(f", {name}: {getattr(kind, field)}" for name, kind in self.arguments.items())
+_PYTHON: Imports = {
+    "std::path": "PathBuf",
+    "keystead_facade": "Alarm Compact Permission",
+    "pyo3": "Bound PyAny PyResult pymethods",
+    "crate::args": "Data LeaseId Length MemberId Natural Ttl keys length most one_key variant",
+    "crate::call": "Call",
+    "crate::objects": " ".join(OBJECTS),
+}
+_KOTLIN: Imports = {
+    "keystead_facade": "Alarm Compact Permission Result " + " ".join(OBJECTS),
+    "crate::arguments": "Arguments",
+    "crate::method": "Method",
+    "crate": "named",
+}
+_C: Imports = {
+    "std::ffi": "c_char c_int",
+    "keystead_facade": "Alarm Compact Permission",
+    "keystead_facade::arguments": "batch_size natural",
+    "crate::arguments": "duration flag ks_bytes ks_keys optional_text required_path text texts ttl",
+    "crate::call": "ks_call prepare",
+    "crate::client": "ks_client",
+    "crate::lock": "ks_guard",
+    "crate": "handles",
+}
 
 
 def files() -> Files:
     """A file of the facade and of Python's and Kotlin's native half; the ends of C's files and of its test of wrong arguments."""
-    methods = list(_methods())
-    head = "//! The methods that only forward their arguments. `bindings/generate` writes this file from `bindings/api.toml`.\n\n"
+    methods = list(idl.methods())
     rust = {
-        BINDINGS / "facade/src/forwarded.rs": head + _facade(methods),
-        BINDINGS / "python/src/forwarded.rs": head + _python(methods),
-        BINDINGS / "kotlin/src/forwarded.rs": head + _kotlin(methods),
+        BINDINGS / "facade/src/forwarded.rs": _HEAD + _facade([method for method in methods if method.result]),
+        BINDINGS / "python/src/forwarded.rs": _HEAD + _python(methods),
+        BINDINGS / "kotlin/src/forwarded.rs": _HEAD + _kotlin(methods),
     }
-    sources = {path.name: path for path in (BINDINGS / "c/src").glob("*.rs")}
-    if missing := {method.c_file for method in methods} - sources.keys():
-        raise Refused(f"api.toml: bindings/c/src has no file {missing.pop()}; name one with `c_file`")
-    for name, path in sources.items():
+    in_c = [method for method in methods if method.c]
+    for path in (BINDINGS / "c/src").glob("*.rs"):
         code = path.read_text()
-        functions = [_c(method) for method in methods if method.c_file == name]
-        if functions or by_hand(code) != code:
-            rust[path] = with_generated(code, functions)
+        here = [method for method in in_c if method.subject == path.stem]
+        if here or by_hand(code) != code:
+            rust[path] = _c(here, by_hand(code))
     misuse = BINDINGS / "c/tests/misuse.c"
     fresh = {path: formatted(code, "rustfmt", "--edition=2024") for path, code in rust.items()}
-    return fresh | {misuse: _misuse(methods, by_hand(misuse.read_text()))}
+    return fresh | {misuse: _misuse(in_c, by_hand(misuse.read_text()))}
 
 
-def _methods() -> Iterator[Method]:
-    classes = tomllib.loads((BINDINGS / "api.toml").read_text())
-    del classes["scenarios"]
-    for noun, entries in classes.items():
-        for verb, entry in entries.items():
-            if "forwards" not in entry:
-                continue
-            signature = re.fullmatch(r"(\w+)\((.*)\) -> (.+)", entry["forwards"])
-            if signature is None or not {"c", "c_doc"} <= entry.keys():
-                raise Refused(f"api.toml: {noun}.{verb} needs `c`, `c_doc`, and `forwards` as NAME(ARGUMENTS) -> TYPE")
-            rust, parameters, result = signature.groups()
-            arguments = {}
-            for parameter in filter(None, parameters.split(", ")):
-                name, _, kind = parameter.partition(": ")
-                if kind not in KINDS:
-                    raise Refused(f"api.toml: `{parameter}` of {noun}.{verb} must have one of the kinds {list(KINDS)}")
-                arguments[name] = KINDS[kind]
-            kotlin = f"{noun}.{re.sub('_(.)', lambda letter: letter[1].upper(), verb)}"
-            c_file = entry.get("c_file", f"{noun.lower()}.rs")
-            yield Method(rust, arguments, result, kotlin, entry["c"], c_file, entry["c_doc"])
+def _arguments(method: Method, form: Callable[[Kind], str]) -> str:
+    each = (form(kind).replace("$", name) for name, kind in method.arguments.items())
+    return ", ".join(filter(None, each))
+
+
+def _parameters(method: Method, field: str) -> str:
+    """The object and the arguments, as one field of `Kind` has them."""
+    form = attrgetter(field)
+    return ", ".join(filter(None, [form(method.owner), _arguments(method, form)]))
+
+
+def _call(method: Method, field: str) -> str:
+    form = attrgetter(field)
+    return f"{form(method.owner)}.{method.name}({_arguments(method, form)})"
+
+
+def _uses(code: str, imports: Imports, known: str = "") -> str:
+    """Imports what `code` uses, except for the names in `known`."""
+    # Comments, texts, methods and the names of parameters need no import.
+    code = re.sub(r'//.*|"[^"]*"|\.\w+|\w+: ', " ", code)
+    used = set(re.findall(r"\w+", code)) - set(re.findall(r"\w+", known))
+    groups = {"std": "", "other": "", "crate": ""}
+    for module, names in imports.items():
+        if wanted := [name for name in names.split() if name in used]:
+            root = module.partition("::")[0]
+            groups[root if root in groups else "other"] += f"use {module}::{{{', '.join(wanted)}}};\n"
+    return "\n".join(filter(None, groups.values()))
 
 
 def _facade(methods: list[Method]) -> str:
-    types = {name for method in methods for name in re.findall(r"(?<!::)\b[A-Z]\w+", method.result)}
-    functions = [
-        f"/// Creates a call of [`keystead_client::Client::{method.rust}`].\n"
-        f"pub fn {method.rust}(&self{method.declared('rust')}) -> Call<{method.result}> {{\n"
-        f"self.call(move |client| async move {{ client.{method.rust}({', '.join(method.arguments)}).await }})\n}}\n"
+    functions = "\n".join(
+        f"/// Creates a call of [`keystead_client::Client::{method.name}`].\n"
+        f"pub fn {method.name}(&self, {_arguments(method, lambda kind: '$: ' + kind.rust)}) -> Call<{method.result}> {{\n"
+        f"self.call(move |client| async move {{ client.{method.name}({', '.join(method.arguments)}).await }})\n}}\n"
         for method in methods
-    ]
-    imports = f"use keystead_client::{{{', '.join(sorted(types - {'Option', 'String', 'Vec'}))}}};\n\n"
-    return (
-        imports + "use crate::call::Call;\nuse crate::client::Client;\n\nimpl Client {\n" + "\n".join(functions) + "}"
     )
+    code = f"impl Client {{\n{functions}}}"
+    others = {"Option", "String", "Vec", *" ".join(_FACADE.values()).split()}
+    types = set(re.findall(r"\b[A-Z]\w+", re.sub("//.*", "", code))) - others
+    return f"{_uses(code, _FACADE | {'keystead_client': ' '.join(types)})}\n{code}"
 
 
 def _python(methods: list[Method]) -> str:
-    functions = [
-        f"fn {method.rust}(&self{method.declared('python')}) -> Call {{\n"
-        f"self.0.{method.rust}({method.each('from_python')}).into()\n}}\n"
-        for method in methods
-    ]
-    imports = "use pyo3::prelude::*;\n\nuse crate::call::Call;\nuse crate::client::Client;\n\n"
-    return imports + "#[pymethods]\nimpl Client {\n" + "\n".join(functions) + "}"
+    code = ""
+    for owner in dict.fromkeys(method.owner for method in methods):
+        functions = []
+        for method in (method for method in methods if method.owner == owner):
+            call = _call(method, "python.value") + ".into()"
+            result, body = ("PyResult<Call>", f"Ok({call})") if "?" in call else ("Call", call)
+            parameters = _parameters(method, "python.parameters")
+            functions.append(f"fn {method.name}({parameters}) -> {result} {{ {body} }}\n")
+        code += f"\n#[pymethods]\nimpl {owner.rust} {{\n" + "\n".join(functions) + "}\n"
+    return _uses(code, _PYTHON) + code
 
 
 def _kotlin(methods: list[Method]) -> str:
-    arms = [
-        f'"{method.kotlin}" => args.object::<Client>()?.{method.rust}({method.each("from_kotlin")}).into(),\n'
-        for method in methods
-    ]
-    return (
-        "use keystead_facade::{Client, Result};\n\nuse crate::arguments::Arguments;\nuse crate::method::Method;\n\n"
-        "pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {\n"
-        f"Ok(Some(match method {{\n{''.join(arms)}_ => return Ok(None),\n}}))\n}}"
+    """Leaves out the methods that no Kotlin code requests."""
+    sources = "".join(path.read_text() for path in (BINDINGS / "kotlin/src/main").rglob("*.kt"))
+    arms = ""
+    for method in methods:
+        name = f'"{method.owner.rust}.{re.sub("_(.)", lambda letter: letter[1].upper(), method.name)}"'
+        if name in sources:
+            arms += f"        {name} => {_call(method, 'kotlin')}.into(),\n"
+    code = (
+        "#[rustfmt::skip]\npub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {\n"
+        f"    Ok(Some(match method {{\n{arms}        _ => return Ok(None),\n    }}))\n}}"
     )
+    return f"{_uses(code, _KOTLIN)}\n{code}"
 
 
-def _c(method: Method) -> str:
-    arguments = method.each("from_c")
-    has_pointers = "unsafe" in arguments
-    safety = "// SAFETY: the program passes valid pointers, as the header says.\n" if has_pointers else ""
+def _c(methods: list[Method], code: str) -> str:
+    functions = [_c_function(method) for method in methods]
+    declared = " ".join(re.findall(r"^use [^;]+;|^pub struct \w+", code, re.MULTILINE))
+    # A module on the way to a name is not imported, unless with `self`.
+    known = re.sub(r"\w+::(?!\{self)", "", declared)
+    uses = _uses("".join(functions), _C, known)
+    return with_generated(code, [uses, *functions] if uses else functions)
+
+
+def _c_function(method: Method) -> str:
+    parameters, body = _parameters(method, "c.parameters"), f"Ok({_call(method, 'c.value')})"
+    unsafe = safety = ""
+    if re.search(r"\*const|ks_bytes|ks_keys", parameters):
+        unsafe, body = "unsafe ", f"unsafe {{ {body} }}"
+        safety = "// SAFETY: the program passes valid pointers, as the header says.\n"
     return (
-        "".join(f"/// {line}\n" for line in method.c_doc.splitlines())
-        + f'#[unsafe(no_mangle)]\npub {"unsafe " * has_pointers}extern "C" '
-        f"fn {method.c}(client: *mut ks_client{method.declared('c')}) -> *mut ks_call {{\n"
-        f"{safety}prepare(|| Ok(handles::get(client)?.{method.rust}({arguments})))\n}}\n"
+        f'{method.comment}#[unsafe(no_mangle)]\npub {unsafe}extern "C" fn {method.c}({parameters}) -> *mut ks_call {{\n'
+        f"{safety}prepare(|| {body})\n}}\n"
     )
 
 
 def _misuse(methods: list[Method], code: str) -> str:
-    """Leaves out the functions that `code` calls already, such as those that are too slow to be called often."""
-    rest = [method for method in methods if f"{method.c}(" not in code]
-    calls = [f"{method.c}({', '.join(filter(None, ['any()', method.each('misused')]))})" for method in rest]
+    """Leaves out the functions that `code` calls already, because they are slow or would harm its cluster."""
+    calls = [f"{method.c}({_parameters(method, 'misused')})" for method in methods if f"{method.c}(" not in code]
     cases = "".join(f"    case {number}: return {call};\n" for number, call in enumerate(calls))
     switch = f"    switch (chance({len(calls)})) {{\n{cases}    default: return NULL;\n    }}\n"
     return with_generated(code, [f"static ks_call *forwarded_call(void) {{\n{switch}}}\n"])

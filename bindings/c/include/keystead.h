@@ -2320,24 +2320,6 @@ ks_keys ks_from_key(ks_bytes key);
 ks_keys ks_between(ks_bytes key, ks_bytes end);
 
 /**
- * Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_user_add(ks_client *client, const char *name, const char *password);
-
-/**
- * Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_role_grant(ks_client *client, const char *name, int access, ks_keys keys);
-
-/**
- * Takes the permission for exactly these keys from a role. Result: a `ks_header`.
- */
-KS_MUST_USE
-ks_call *ks_role_revoke(ks_client *client, const char *name, ks_keys keys);
-
-/**
  * Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
  */
 KS_MUST_USE
@@ -2354,6 +2336,12 @@ ks_call *ks_auth_disable(ks_client *client);
  */
 KS_MUST_USE
 ks_call *ks_auth_status(ks_client *client);
+
+/**
+ * Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_user_add(ks_client *client, const char *name, const char *password);
 
 /**
  * Deletes a user. Result: a `ks_header`.
@@ -2416,6 +2404,18 @@ KS_MUST_USE
 ks_call *ks_role_list(ks_client *client);
 
 /**
+ * Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_role_grant(ks_client *client, const char *role, int access, ks_keys keys);
+
+/**
+ * Takes the permission for exactly these keys from a role. Result: a `ks_header`.
+ */
+KS_MUST_USE
+ks_call *ks_role_revoke(ks_client *client, const char *role, ks_keys keys);
+
+/**
  * Creates a cache. Result: a `ks_cache`, which has all keys. A cache of more than `max_bytes` fails; 0 stands for the default.
  */
 KS_MUST_USE
@@ -2439,6 +2439,22 @@ ks_cache_view *ks_cache_range(ks_cache *cache, ks_keys keys, ks_error **error);
 ks_lag *ks_cache_lag(ks_cache *cache, ks_error **error);
 
 /**
+ * Closes the cache. Its handle must still be freed. Returns false if there is no such cache.
+ */
+bool ks_cache_close(ks_cache *cache);
+
+/**
+ * Subscribes to a cache: the subscription returns all keys first, then every change. NULL, with an error, if there is no such cache.
+ */
+ks_subscription *ks_cache_subscribe(ks_cache *cache,
+                                           ks_error **error);
+
+/**
+ * Ends a subscription. Its handle must still be freed. Returns false if there is no such subscription.
+ */
+bool ks_subscription_cancel(ks_subscription *subscription);
+
+/**
  * Waits until the cache has every write that ended before this call. Result: an `int64_t` with its revision.
  */
 KS_MUST_USE
@@ -2451,28 +2467,12 @@ KS_MUST_USE
 ks_call *ks_cache_reach(ks_cache *cache, int64_t revision);
 
 /**
- * Closes the cache. Its handle must still be freed. Returns false if there is no such cache.
- */
-bool ks_cache_close(ks_cache *cache);
-
-/**
- * Subscribes to a cache: the subscription returns all keys first, then every change. NULL, with an error, if there is no such cache.
- */
-ks_subscription *ks_cache_subscribe(ks_cache *cache,
-                                           ks_error **error);
-
-/**
  * Waits for the next notices of a subscription and returns at most `max`. Result: a `ks_cache_notices`, or NULL without an error after
  * `ks_subscription_cancel`. A timeout or a cancellation loses no notice.
  */
 KS_MUST_USE
 ks_call *ks_subscription_next(ks_subscription *subscription,
                                      size_t max);
-
-/**
- * Ends a subscription. Its handle must still be freed. Returns false if there is no such subscription.
- */
-bool ks_subscription_cancel(ks_subscription *subscription);
 
 /**
  * Runs a call and waits for its result, for `timeout_ms` at most; less than 0 means without a limit.
@@ -2540,22 +2540,9 @@ ks_client *ks_with_options(ks_client *client,
                                   ks_error **error);
 
 /**
- * A client of one endpoint only, with the same options. Result: a `ks_client`.
- */
-KS_MUST_USE
-ks_call *ks_at(ks_client *client, const char *endpoint);
-
-/**
  * The endpoints that the client was created with. NULL, with an error, if there is no such client.
  */
 ks_texts *ks_endpoints(ks_client *client, ks_error **error);
-
-/**
- * Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
- * `KS_ERROR_KIND_CLOSED`. The handles must still be freed. No result.
- */
-KS_MUST_USE
-ks_call *ks_close(ks_client *client);
 
 /**
  * Whether the client was closed or freed.
@@ -2573,6 +2560,19 @@ bool ks_set_threads(int64_t threads,
  * The version of the library that runs. `KS_VERSION` is that of the header.
  */
 const char *ks_version(void);
+
+/**
+ * A client of one endpoint only, with the same options. Result: a `ks_client`.
+ */
+KS_MUST_USE
+ks_call *ks_at(ks_client *client, const char *endpoint);
+
+/**
+ * Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
+ * `KS_ERROR_KIND_CLOSED`. The handles must still be freed. No result.
+ */
+KS_MUST_USE
+ks_call *ks_close(ks_client *client);
 
 /**
  * Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
@@ -2622,21 +2622,21 @@ ks_call *ks_campaign(ks_client *client,
                             const ks_lock_options *options);
 
 /**
+ * Observes an election. Sends nothing. NULL, with an error, if an argument is wrong.
+ */
+ks_observer *ks_observe(ks_client *client, ks_bytes name, ks_error **error);
+
+/**
  * Changes the value that observers of the election see. No result.
  */
 KS_MUST_USE
-ks_call *ks_proclaim(ks_guard *leadership, ks_bytes value);
+ks_call *ks_proclaim(ks_guard *guard, ks_bytes value);
 
 /**
  * Reads who leads: the leader's key with its value. Result: a `ks_kv`, or NULL without an error if there is no leader.
  */
 KS_MUST_USE
 ks_call *ks_leader(ks_client *client, ks_bytes name);
-
-/**
- * Observes an election. Sends nothing. NULL, with an error, if an argument is wrong.
- */
-ks_observer *ks_observe(ks_client *client, ks_bytes name, ks_error **error);
 
 /**
  * Waits for the next change of leader or value; the first call returns the current leader. Result: a `ks_leader_event`. A timeout or a
@@ -2672,17 +2672,17 @@ ks_call *ks_job_start_tick(ks_client *client,
                                   const ks_tick *tick);
 
 /**
+ * Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+ */
+ks_state ks_job_run_state(ks_job_run *run);
+
+/**
  * Records the result of a run: the exit code, 0 for success, and the last 4 KiB of `output`. The handle must still be freed. No result.
  */
 KS_MUST_USE
 ks_call *ks_job_finish(ks_job_run *run,
                               int32_t exit_code,
                               ks_bytes output);
-
-/**
- * Whether this process still has the run to itself, judged by the local clock. Sends nothing.
- */
-ks_state ks_job_run_state(ks_job_run *run);
 
 /**
  * Waits until the run is lost or finished. After a loss another process may start the job, so stop its work. Result: an `int64_t` with a
@@ -2698,12 +2698,6 @@ KS_MUST_USE
 ks_call *ks_job_list(ks_client *client, ks_bytes prefix);
 
 /**
- * Reads one key. Result: a `ks_kv`, or NULL without an error if the key does not exist.
- */
-KS_MUST_USE
-ks_call *ks_get(ks_client *client, ks_bytes key);
-
-/**
  * Reads a range of keys, all at one revision. `options` may be NULL. Result: a `ks_range_result`.
  */
 KS_MUST_USE
@@ -2716,12 +2710,6 @@ ks_scanner *ks_scan(ks_client *client,
                            ks_keys keys,
                            const ks_scan_options *options,
                            ks_error **error);
-
-/**
- * Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
- */
-KS_MUST_USE
-ks_call *ks_scan_next(ks_scanner *scanner);
 
 /**
  * Writes one key. `options` may be NULL. Result: a `ks_put_result`.
@@ -2766,10 +2754,22 @@ ks_call *ks_delete_if(ks_client *client,
                              const ks_delete_options *options);
 
 /**
+ * Reads one key. Result: a `ks_kv`, or NULL without an error if the key does not exist.
+ */
+KS_MUST_USE
+ks_call *ks_get(ks_client *client, ks_bytes key);
+
+/**
  * Drops the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_compact(ks_client *client, int64_t revision, bool physical);
+
+/**
+ * Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
+ */
+KS_MUST_USE
+ks_call *ks_scan_next(ks_scanner *scanner);
 
 /**
  * Grants a lease of `ttl_ms`, at least a second. It ends unless `ks_lease_keep_alive` renews it; `ks_session_open` does that by itself.
@@ -2862,12 +2862,6 @@ ks_call *ks_try_acquire(ks_client *client,
                                const ks_lock_options *options);
 
 /**
- * Releases a lock or a permit, or resigns a leadership. The handle must still be freed. No result. Releasing it again does nothing.
- */
-KS_MUST_USE
-ks_call *ks_unlock(ks_guard *guard);
-
-/**
  * A number that is higher for each later holder. Pass it to other systems, which refuse lower ones. 0 if there is no such guard.
  */
 int64_t ks_guard_fencing_token(ks_guard *guard);
@@ -2899,12 +2893,6 @@ bool ks_guard_check(ks_guard *guard,
                     ks_error **error);
 
 /**
- * Waits until the lock is lost or released. Result: an `int64_t` with a `ks_loss`.
- */
-KS_MUST_USE
-ks_call *ks_guard_lost(ks_guard *guard);
-
-/**
  * Writes one key if the lock is still held, which the server checks in the same step. `options` may be NULL and must have no condition.
  * Result: a `ks_put_result`. Fails with `KS_ERROR_KIND_LOCK_LOST`, and writes nothing, if the lock is no longer held.
  */
@@ -2923,6 +2911,18 @@ ks_call *ks_guard_txn(ks_guard *guard,
                              const ks_txn *txn);
 
 /**
+ * Releases a lock or a permit, or resigns a leadership. The handle must still be freed. No result. Releasing it again does nothing.
+ */
+KS_MUST_USE
+ks_call *ks_unlock(ks_guard *guard);
+
+/**
+ * Waits until the lock is lost or released. Result: an `int64_t` with a `ks_loss`.
+ */
+KS_MUST_USE
+ks_call *ks_guard_lost(ks_guard *guard);
+
+/**
  * Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
  */
 KS_MUST_USE
@@ -2939,18 +2939,6 @@ bool ks_set_log(ks_log_callback callback,
                 void *user,
                 int32_t level,
                 ks_error **error);
-
-/**
- * Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
- */
-KS_MUST_USE
-ks_call *ks_disarm(ks_client *client, uint64_t member_id, int kind);
-
-/**
- * Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
- */
-KS_MUST_USE
-ks_call *ks_save_snapshot(ks_client *client, const char *file);
 
 /**
  * Reads the status of the member that answers. Result: a `ks_status`.
@@ -2977,10 +2965,22 @@ KS_MUST_USE
 ks_call *ks_alarms(ks_client *client);
 
 /**
+ * Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
+ */
+KS_MUST_USE
+ks_call *ks_disarm(ks_client *client, uint64_t member_id, int kind);
+
+/**
  * Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_move_leader(ks_client *client, uint64_t target);
+
+/**
+ * Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
+ */
+KS_MUST_USE
+ks_call *ks_save_snapshot(ks_client *client, const char *path);
 
 /**
  * Frees a result, an error or a handle. Freeing a session, a lock, a watch or another object that does something ends that, in the
@@ -3013,6 +3013,24 @@ int ks_queue_descriptor(ks_queue *queue);
 bool ks_queue_next(ks_queue *queue, ks_completion *completion);
 
 /**
+ * Takes the first item of a queue, and waits up to `timeout_ms` if there is none; less than 0 means without a limit. Result: a `ks_bytes`. Each
+ * item goes to one taker.
+ *
+ * After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` and has taken nothing. The time limit of `ks_wait`, or `ks_cancel`,
+ * may lose an item that was being taken.
+ */
+KS_MUST_USE
+ks_call *ks_dequeue(ks_client *client,
+                           ks_bytes name,
+                           int64_t timeout_ms);
+
+/**
+ * Adds an item to the end of a queue in the store. No result.
+ */
+KS_MUST_USE
+ks_call *ks_enqueue(ks_client *client, ks_bytes name, ks_bytes item);
+
+/**
  * Closes a barrier, so that `ks_barrier_wait` waits. Result: an `int64_t`: 1 if it was open.
  */
 KS_MUST_USE
@@ -3029,24 +3047,6 @@ ks_call *ks_barrier_release(ks_client *client, ks_bytes name);
  */
 KS_MUST_USE
 ks_call *ks_barrier_wait(ks_client *client, ks_bytes name);
-
-/**
- * Adds an item to the end of a queue in the store. No result.
- */
-KS_MUST_USE
-ks_call *ks_enqueue(ks_client *client, ks_bytes name, ks_bytes item);
-
-/**
- * Takes the first item of a queue, and waits up to `timeout_ms` if there is none; less than 0 means without a limit. Result: a `ks_bytes`. Each
- * item goes to one taker.
- *
- * After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` and has taken nothing. The time limit of `ks_wait`, or `ks_cancel`,
- * may lose an item that was being taken.
- */
-KS_MUST_USE
-ks_call *ks_dequeue(ks_client *client,
-                           ks_bytes name,
-                           int64_t timeout_ms);
 
 /**
  * Registers an endpoint of a service. Several processes may register the same address. Result: a `ks_registration`.
@@ -3169,15 +3169,15 @@ ks_call *ks_resolver_changed(ks_resolver *resolver,
                                     const ks_service_endpoints *seen);
 
 /**
+ * Closes the resolver. Its handle must still be freed. Returns false if there is no such resolver.
+ */
+bool ks_resolver_close(ks_resolver *resolver);
+
+/**
  * Waits until the resolver knows every registration that ended before this call. Result: an `int64_t` with its revision.
  */
 KS_MUST_USE
 ks_call *ks_resolver_sync(ks_resolver *resolver);
-
-/**
- * Closes the resolver. Its handle must still be freed. Returns false if there is no such resolver.
- */
-bool ks_resolver_close(ks_resolver *resolver);
 
 /**
  * Starts a server and returns when it serves clients. `options` may be NULL. NULL, with an error that has the server's log, if it does not start.
@@ -3219,12 +3219,6 @@ ks_call *ks_service_list(ks_client *client,
                                 ks_bytes prefix);
 
 /**
- * Grants a lease of `ttl_ms`, at least a second, and keeps it alive. Result: a `ks_session`.
- */
-KS_MUST_USE
-ks_call *ks_session_open(ks_client *client, int64_t ttl_ms);
-
-/**
  * The id of the session's lease. -1 if there is no such session, which every call refuses as a lease.
  */
 int64_t ks_session_lease(ks_session *session);
@@ -3248,6 +3242,12 @@ ks_state ks_session_state(ks_session *session);
  * Why the session was lost. Sends nothing.
  */
 ks_loss ks_session_loss(ks_session *session);
+
+/**
+ * Grants a lease of `ttl_ms`, at least a second, and keeps it alive. Result: a `ks_session`.
+ */
+KS_MUST_USE
+ks_call *ks_session_open(ks_client *client, int64_t ttl_ms);
 
 /**
  * Waits until the session is lost. Result: an `int64_t` with a `ks_loss`.
@@ -3283,6 +3283,20 @@ int __wrap_fcntl(int descriptor, int command, long argument);
 ks_stm *ks_stm_new(ks_client *client, int isolation, ks_error **error);
 
 /**
+ * Writes a key with the commit. `lease` is 0 for none. Returns false, with an error, if the run has ended or an argument is wrong.
+ */
+bool ks_stm_put(ks_stm_run *run,
+                ks_bytes key,
+                ks_bytes value,
+                int64_t lease,
+                ks_error **error);
+
+/**
+ * Deletes a key with the commit. Returns false, with an error, if the run has ended or an argument is wrong.
+ */
+bool ks_stm_delete(ks_stm_run *run, ks_bytes key, ks_error **error);
+
+/**
  * Begins a run. Result: a `ks_stm_run`.
  */
 KS_MUST_USE
@@ -3302,20 +3316,6 @@ KS_MUST_USE
 ks_call *ks_stm_range(ks_stm_run *run, ks_keys keys);
 
 /**
- * Writes a key with the commit. `lease` is 0 for none. Returns false, with an error, if the run has ended or an argument is wrong.
- */
-bool ks_stm_put(ks_stm_run *run,
-                ks_bytes key,
-                ks_bytes value,
-                int64_t lease,
-                ks_error **error);
-
-/**
- * Deletes a key with the commit. Returns false, with an error, if the run has ended or an argument is wrong.
- */
-bool ks_stm_delete(ks_stm_run *run, ks_bytes key, ks_error **error);
-
-/**
  * Commits a run if nothing that it read has changed, and ends it. Result: an `int64_t`: 1 if it was committed; 0 if another run must begin.
  */
 KS_MUST_USE
@@ -3333,12 +3333,6 @@ ks_call *ks_txn_run(ks_client *client, const ks_txn *txn);
 ks_update *ks_update_new(ks_client *client, ks_bytes key, ks_error **error);
 
 /**
- * Reads the key. Result: a `ks_kv`, or NULL without an error if it does not exist.
- */
-KS_MUST_USE
-ks_call *ks_update_read(ks_update *update);
-
-/**
  * Writes the new value if the key is as it was read; NULL deletes the key. Result: a `ks_header`, or NULL without an error if another client
  * changed the key first.
  */
@@ -3352,20 +3346,16 @@ ks_call *ks_update_write(ks_update *update,
 ks_kv *ks_update_current(ks_update *update, ks_error **error);
 
 /**
+ * Reads the key. Result: a `ks_kv`, or NULL without an error if it does not exist.
+ */
+KS_MUST_USE
+ks_call *ks_update_read(ks_update *update);
+
+/**
  * Watches keys. `options` may be NULL. When the call ends, the server has started the watch. Result: a `ks_watcher`.
  */
 KS_MUST_USE
 ks_call *ks_watch(ks_client *client, ks_keys keys, const ks_watch_options *options);
-
-/**
- * Waits for the next notices and returns those that have arrived, with `max` changes or slightly more. Result: a `ks_notices`, or NULL without
- * an error after `ks_watch_cancel`.
- *
- * A timeout or a cancellation loses no notice. If the watch has failed, the call fails with the reason.
- */
-KS_MUST_USE
-ks_call *ks_watch_next(ks_watcher *watcher,
-                              size_t max);
 
 /**
  * Ends the watch and drops the notices that were not read. Its handle must still be freed. Returns false if there is no such watch.
@@ -3376,6 +3366,16 @@ bool ks_watch_cancel(ks_watcher *watcher);
  * How far the watch is behind the server. Sends nothing. NULL, with an error, if there is no such watch.
  */
 ks_lag *ks_watch_lag(ks_watcher *watcher, ks_error **error);
+
+/**
+ * Waits for the next notices and returns those that have arrived, with `max` changes or slightly more. Result: a `ks_notices`, or NULL without
+ * an error after `ks_watch_cancel`.
+ *
+ * A timeout or a cancellation loses no notice. If the watch has failed, the call fails with the reason.
+ */
+KS_MUST_USE
+ks_call *ks_watch_next(ks_watcher *watcher,
+                              size_t max);
 
 #ifdef __cplusplus
 }  // extern "C"

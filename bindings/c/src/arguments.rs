@@ -62,6 +62,24 @@ impl ks_bytes {
         let bytes = unsafe { self.optional() }?;
         bytes.ok_or_else(|| Error::invalid(format!("{what} is NULL")))
     }
+
+    /// Copies a single key.
+    ///
+    /// # Safety
+    /// As for [`ks_bytes::optional`].
+    pub(crate) unsafe fn one_key(self) -> Result<Bytes> {
+        // SAFETY: the caller promises it.
+        Ok(arguments::one_key(unsafe { self.read() }?)?)
+    }
+
+    /// Copies the name of a lock or another object.
+    ///
+    /// # Safety
+    /// As for [`ks_bytes::optional`].
+    pub(crate) unsafe fn name(self) -> Result<Bytes> {
+        // SAFETY: the caller promises it.
+        Ok(arguments::name(unsafe { self.read() }?)?)
+    }
 }
 
 /// The bytes of a text that ends with a zero byte. They are not copied.
@@ -275,6 +293,15 @@ pub(crate) unsafe fn path(path: *const c_char) -> Result<Option<PathBuf>> {
     read.ok_or_else(|| Error::invalid(format!("the path {path:?} is not UTF-8")))
 }
 
+/// The path of a file.
+///
+/// # Safety
+/// As for [`optional_text`].
+pub(crate) unsafe fn required_path(given: *const c_char) -> Result<PathBuf> {
+    // SAFETY: the caller promises it.
+    unsafe { path(given) }?.ok_or_else(|| Error::invalid("the path is NULL"))
+}
+
 /// An array of texts.
 ///
 /// # Safety
@@ -318,6 +345,16 @@ pub(crate) fn lease(lease: i64) -> Result<i64> {
 pub(crate) fn time(ms: i64) -> Result<Option<Duration>> {
     let ms = u64::try_from(ms).map_err(|_| Error::invalid(format!("a time of {ms} ms")))?;
     Ok(Some(Duration::from_millis(ms)).filter(|time| !time.is_zero()))
+}
+
+/// A time in milliseconds that may be 0.
+pub(crate) fn duration(ms: i64) -> Result<Duration> {
+    time(ms).map(Option::unwrap_or_default)
+}
+
+/// The TTL of a lease in milliseconds.
+pub(crate) fn ttl(ms: i64) -> Result<Duration> {
+    Ok(arguments::ttl(duration(ms)?)?)
 }
 
 /// A time in milliseconds, rounded up so that it is 0 only at the end.

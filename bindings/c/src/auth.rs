@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_int};
 
 use keystead_facade as facade;
-use keystead_facade::{Access, Error, Permission};
+use keystead_facade::{Access, Error, Permission, Result};
 
 use crate::arguments::{ks_bytes, ks_keys, numbered, optional_text, text};
 use crate::call::{ks_call, prepare};
@@ -46,6 +46,15 @@ pub enum ks_access {
     ReadWrite = 2,
 }
 numbered!(ks_access: Unknown Read Write ReadWrite);
+
+fn access_of(number: c_int) -> Result<Access> {
+    match ks_access::read(number)? {
+        ks_access::Read => Ok(Access::Read),
+        ks_access::Write => Ok(Access::Write),
+        ks_access::ReadWrite => Ok(Access::ReadWrite),
+        ks_access::Unknown => Err(Error::invalid("the access is unknown")),
+    }
+}
 
 /// A permission of a role.
 #[repr(C)]
@@ -130,54 +139,6 @@ answers!(
     facade::Roles
 );
 
-/// Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_user_add(
-    client: *mut ks_client,
-    name: *const c_char,
-    password: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe {
-        Ok(handles::get(client)?.add_user(text(name, "the name")?, optional_text(password)?))
-    })
-}
-
-/// Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_role_grant(
-    client: *mut ks_client,
-    name: *const c_char,
-    access: c_int,
-    keys: ks_keys,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        let access = match ks_access::read(access)? {
-            ks_access::Read => Access::Read,
-            ks_access::Write => Access::Write,
-            ks_access::ReadWrite => Access::ReadWrite,
-            ks_access::Unknown => return Err(Error::invalid("the access is unknown")),
-        };
-        let keys = keys.read_explicit()?;
-        Ok(handles::get(client)?
-            .grant_permission(text(name, "the name")?, Permission { access, keys }))
-    })
-}
-
-/// Takes the permission for exactly these keys from a role. Result: a `ks_header`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_role_revoke(
-    client: *mut ks_client,
-    name: *const c_char,
-    keys: ks_keys,
-) -> *mut ks_call {
-    // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
-        Ok(handles::get(client)?.revoke_permission(text(name, "the name")?, keys.read()?))
-    })
-}
-
 // From here on, bindings/generate writes the code.
 
 /// Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
@@ -198,26 +159,37 @@ pub extern "C" fn ks_auth_status(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.auth_status()))
 }
 
+/// Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_user_add(
+    client: *mut ks_client,
+    name: *const c_char,
+    password: *const c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe {
+        Ok(handles::get(client)?.add_user(text(name, "the name")?, optional_text(password)?))
+    })
+}
+
 /// Deletes a user. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_delete(
     client: *mut ks_client,
-    name: *const std::ffi::c_char,
+    name: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| {
-        Ok(handles::get(client)?.delete_user(unsafe { crate::arguments::text(name, "the name") }?))
-    })
+    prepare(|| unsafe { Ok(handles::get(client)?.delete_user(text(name, "the name")?)) })
 }
 
 /// Reads the roles of a user. Result: a `ks_texts`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_roles(
     client: *mut ks_client,
-    name: *const std::ffi::c_char,
+    name: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| Ok(handles::get(client)?.user(unsafe { crate::arguments::text(name, "the name") }?)))
+    prepare(|| unsafe { Ok(handles::get(client)?.user(text(name, "the name")?)) })
 }
 
 /// Lists the users. Result: a `ks_texts`.
@@ -230,15 +202,13 @@ pub extern "C" fn ks_user_list(client: *mut ks_client) -> *mut ks_call {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_change_password(
     client: *mut ks_client,
-    name: *const std::ffi::c_char,
-    password: *const std::ffi::c_char,
+    name: *const c_char,
+    password: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| {
-        Ok(handles::get(client)?.change_password(
-            unsafe { crate::arguments::text(name, "the name") }?,
-            unsafe { crate::arguments::text(password, "the password") }?,
-        ))
+    prepare(|| unsafe {
+        Ok(handles::get(client)?
+            .change_password(text(name, "the name")?, text(password, "the password")?))
     })
 }
 
@@ -246,15 +216,12 @@ pub unsafe extern "C" fn ks_user_change_password(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_grant_role(
     client: *mut ks_client,
-    name: *const std::ffi::c_char,
-    role: *const std::ffi::c_char,
+    name: *const c_char,
+    role: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| {
-        Ok(handles::get(client)?.grant_role(
-            unsafe { crate::arguments::text(name, "the name") }?,
-            unsafe { crate::arguments::text(role, "the role") }?,
-        ))
+    prepare(|| unsafe {
+        Ok(handles::get(client)?.grant_role(text(name, "the name")?, text(role, "the role")?))
     })
 }
 
@@ -262,54 +229,77 @@ pub unsafe extern "C" fn ks_user_grant_role(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_revoke_role(
     client: *mut ks_client,
-    name: *const std::ffi::c_char,
-    role: *const std::ffi::c_char,
+    name: *const c_char,
+    role: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| {
-        Ok(handles::get(client)?.revoke_role(
-            unsafe { crate::arguments::text(name, "the name") }?,
-            unsafe { crate::arguments::text(role, "the role") }?,
-        ))
+    prepare(|| unsafe {
+        Ok(handles::get(client)?.revoke_role(text(name, "the name")?, text(role, "the role")?))
     })
 }
 
 /// Adds a role. Result: a `ks_header`.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_role_add(
-    client: *mut ks_client,
-    name: *const std::ffi::c_char,
-) -> *mut ks_call {
+pub unsafe extern "C" fn ks_role_add(client: *mut ks_client, name: *const c_char) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| {
-        Ok(handles::get(client)?.add_role(unsafe { crate::arguments::text(name, "the name") }?))
-    })
+    prepare(|| unsafe { Ok(handles::get(client)?.add_role(text(name, "the name")?)) })
 }
 
 /// Deletes a role. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_role_delete(
     client: *mut ks_client,
-    name: *const std::ffi::c_char,
+    name: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| {
-        Ok(handles::get(client)?.delete_role(unsafe { crate::arguments::text(name, "the name") }?))
-    })
+    prepare(|| unsafe { Ok(handles::get(client)?.delete_role(text(name, "the name")?)) })
 }
 
 /// Reads the permissions of a role. Result: a `ks_permissions`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_role_permissions(
     client: *mut ks_client,
-    name: *const std::ffi::c_char,
+    name: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| Ok(handles::get(client)?.role(unsafe { crate::arguments::text(name, "the name") }?)))
+    prepare(|| unsafe { Ok(handles::get(client)?.role(text(name, "the name")?)) })
 }
 
 /// Lists the roles. Result: a `ks_texts`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_role_list(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.roles()))
+}
+
+/// Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_role_grant(
+    client: *mut ks_client,
+    role: *const c_char,
+    access: c_int,
+    keys: ks_keys,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe {
+        Ok(handles::get(client)?.grant_permission(
+            text(role, "the role")?,
+            Permission {
+                access: access_of(access)?,
+                keys: keys.read_explicit()?,
+            },
+        ))
+    })
+}
+
+/// Takes the permission for exactly these keys from a role. Result: a `ks_header`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_role_revoke(
+    client: *mut ks_client,
+    role: *const c_char,
+    keys: ks_keys,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe {
+        Ok(handles::get(client)?.revoke_permission(text(role, "the role")?, keys.read()?))
+    })
 }

@@ -3,7 +3,7 @@
 use std::ffi::{c_int, c_void};
 
 use keystead_facade as facade;
-use keystead_facade::{CacheNotice, CacheOptions, CacheView, arguments};
+use keystead_facade::{CacheNotice, CacheOptions, CacheView};
 
 use crate::arguments::{ks_bytes, ks_keys};
 use crate::call::{ks_call, prepare};
@@ -50,7 +50,7 @@ pub unsafe extern "C" fn ks_cache_get(
     // SAFETY: the program passes valid pointers, as the header says.
     unsafe {
         now(error, std::ptr::null_mut(), || {
-            let found = handles::get(cache)?.get(arguments::one_key(key.read()?)?)?;
+            let found = handles::get(cache)?.get(key.one_key()?)?;
             Ok(found.map_or(std::ptr::null_mut(), |kv| result(|arena| kv.record(arena))))
         })
     }
@@ -110,18 +110,6 @@ pub unsafe extern "C" fn ks_cache_lag(
     unsafe { now(error, std::ptr::null_mut(), lag) }
 }
 
-/// Waits until the cache has every write that ended before this call. Result: an `int64_t` with its revision.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_cache_sync(cache: *mut ks_cache) -> *mut ks_call {
-    prepare(|| Ok(handles::get(cache)?.sync()))
-}
-
-/// Waits until the cache has every write up to `revision`. No result.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_cache_reach(cache: *mut ks_cache, revision: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(cache)?.reach(arguments::natural(revision)?)))
-}
-
 /// Closes the cache. Its handle must still be freed. Returns false if there is no such cache.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cache_close(cache: *mut ks_cache) -> bool {
@@ -141,19 +129,6 @@ pub unsafe extern "C" fn ks_cache_subscribe(
     let subscribe = || Ok(handles::add(handles::get(cache)?.subscribe()?));
     // SAFETY: `error` is NULL or may be written to, as the header says.
     unsafe { now(error, std::ptr::null_mut(), subscribe) }
-}
-
-/// Waits for the next notices of a subscription and returns at most `max`. Result: a `ks_cache_notices`, or NULL without an error after
-/// `ks_subscription_cancel`. A timeout or a cancellation loses no notice.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_subscription_next(
-    subscription: *mut ks_subscription,
-    max: usize,
-) -> *mut ks_call {
-    prepare(|| {
-        let subscription = handles::get(subscription)?;
-        Ok(subscription.next_batch(arguments::batch_size(max)?, None))
-    })
 }
 
 /// Ends a subscription. Its handle must still be freed. Returns false if there is no such subscription.
@@ -246,4 +221,30 @@ impl Answer for facade::Reservation<CacheNotice> {
     fn answer(self) -> facade::Result<*mut c_void> {
         self.batch()?.answer()
     }
+}
+
+// From here on, bindings/generate writes the code.
+
+use keystead_facade::arguments::{batch_size, natural};
+
+/// Waits until the cache has every write that ended before this call. Result: an `int64_t` with its revision.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_cache_sync(cache: *mut ks_cache) -> *mut ks_call {
+    prepare(|| Ok(handles::get(cache)?.sync()))
+}
+
+/// Waits until the cache has every write up to `revision`. No result.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_cache_reach(cache: *mut ks_cache, revision: i64) -> *mut ks_call {
+    prepare(|| Ok(handles::get(cache)?.reach(natural(revision)?)))
+}
+
+/// Waits for the next notices of a subscription and returns at most `max`. Result: a `ks_cache_notices`, or NULL without an error after
+/// `ks_subscription_cancel`. A timeout or a cancellation loses no notice.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_subscription_next(
+    subscription: *mut ks_subscription,
+    max: usize,
+) -> *mut ks_call {
+    prepare(|| Ok(handles::get(subscription)?.next_batch(batch_size(max)?, None)))
 }

@@ -170,13 +170,6 @@ pub unsafe extern "C" fn ks_with_options(
     }
 }
 
-/// A client of one endpoint only, with the same options. Result: a `ks_client`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_at(client: *mut ks_client, endpoint: *const c_char) -> *mut ks_call {
-    // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.at(text(endpoint, "the endpoint")?)) })
-}
-
 /// The endpoints that the client was created with. NULL, with an error, if there is no such client.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_endpoints(
@@ -189,13 +182,6 @@ pub unsafe extern "C" fn ks_endpoints(
     };
     // SAFETY: `error` is NULL or may be written to, as the header says.
     unsafe { now(error, std::ptr::null_mut(), endpoints) }
-}
-
-/// Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
-/// `KS_ERROR_KIND_CLOSED`. The handles must still be freed. No result.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_close(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.close()))
 }
 
 /// Whether the client was closed or freed.
@@ -225,6 +211,20 @@ pub extern "C" fn ks_version() -> *const c_char {
 }
 
 // From here on, bindings/generate writes the code.
+
+/// A client of one endpoint only, with the same options. Result: a `ks_client`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_at(client: *mut ks_client, endpoint: *const c_char) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(client)?.at(text(endpoint, "the endpoint")?)) })
+}
+
+/// Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
+/// `KS_ERROR_KIND_CLOSED`. The handles must still be freed. No result.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_close(client: *mut ks_client) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.close()))
+}
 
 /// Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
 #[unsafe(no_mangle)]

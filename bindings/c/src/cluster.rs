@@ -78,6 +78,8 @@ impl Record for facade::AddedMember {
 
 answers!(facade::Members, facade::AddedMember);
 
+// From here on, bindings/generate writes the code.
+
 /// Lists the members. With `linearizable` a quorum confirms the list; otherwise one member says what it knows. Result: a `ks_members`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_member_list(client: *mut ks_client, linearizable: flag) -> *mut ks_call {
@@ -92,10 +94,9 @@ pub unsafe extern "C" fn ks_member_add(
     len: usize,
     is_learner: flag,
 ) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
+    // SAFETY: the program passes valid pointers, as the header says.
     prepare(|| unsafe {
-        let peer_urls = texts(peer_urls, len)?;
-        Ok(handles::get(client)?.add_member(peer_urls, is_learner.is_set()))
+        Ok(handles::get(client)?.add_member(texts(peer_urls, len)?, is_learner.is_set()))
     })
 }
 
@@ -107,14 +108,9 @@ pub unsafe extern "C" fn ks_member_update(
     peer_urls: *const *const c_char,
     len: usize,
 ) -> *mut ks_call {
-    // SAFETY: the program passes valid texts, as the header says.
-    prepare(|| unsafe {
-        let peer_urls = texts(peer_urls, len)?;
-        Ok(handles::get(client)?.update_member(id, peer_urls))
-    })
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(client)?.update_member(id, texts(peer_urls, len)?)) })
 }
-
-// From here on, bindings/generate writes the code.
 
 /// Removes a member. Result: a `ks_members` with those that are left.
 #[unsafe(no_mangle)]

@@ -3,24 +3,16 @@
 use std::ffi::{c_int, c_void};
 
 use keystead_facade as facade;
-use keystead_facade::{Election, LeaderEvent, Result};
+use keystead_facade::LeaderEvent;
 
 use crate::arguments::ks_bytes;
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
-use crate::lock::{ks_guard, ks_lock_options, prepare_taking, wanted};
+use crate::lock::{ks_guard, ks_lock_options, prepare_taking};
 use crate::memory::Arena;
 use crate::records::{Answer, Record, answers, ks_kv};
-
-/// # Safety
-/// The pointers are valid.
-unsafe fn election(client: *mut ks_client, name: ks_bytes) -> Result<Election> {
-    // SAFETY: the caller promises it.
-    let wanted = unsafe { wanted(client, name, std::ptr::null()) }?;
-    Ok(wanted.client.election(wanted.name, None, None))
-}
 
 /// Campaigns in an election and waits until this candidate leads. `value` is what observers see. `options` may be NULL. Result: a `ks_guard`,
 /// whose fencing token is the term. `ks_unlock` resigns. Go's `concurrency.Election` uses the same elections.
@@ -43,20 +35,6 @@ pub unsafe extern "C" fn ks_campaign(
     }
 }
 
-/// Changes the value that observers of the election see. No result.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_proclaim(leadership: *mut ks_guard, value: ks_bytes) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(leadership)?.proclaim(value.read()?)) })
-}
-
-/// Reads who leads: the leader's key with its value. Result: a `ks_kv`, or NULL without an error if there is no leader.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_leader(client: *mut ks_client, name: ks_bytes) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(election(client, name)?.leader()) })
-}
-
 /// Observes who leads. Freeing it ends that.
 pub struct ks_observer(());
 handle!(ks_observer => facade::LeaderObserver, "observer");
@@ -71,16 +49,10 @@ pub unsafe extern "C" fn ks_observe(
     // SAFETY: the program passes valid pointers, as the header says.
     unsafe {
         now(error, std::ptr::null_mut(), || {
-            Ok(handles::add(election(client, name)?.observe()))
+            let election = handles::get(client)?.election(name.name()?, None, None);
+            Ok(handles::add(election.observe()))
         })
     }
-}
-
-/// Waits for the next change of leader or value; the first call returns the current leader. Result: a `ks_leader_event`. A timeout or a
-/// cancellation loses no change.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_observe_next(observer: *mut ks_observer) -> *mut ks_call {
-    prepare(|| Ok(handles::get(observer)?.next(None)))
 }
 
 /// The kinds of changes of an election.
@@ -126,4 +98,31 @@ impl Answer for facade::Reservation<LeaderEvent> {
     fn answer(self) -> facade::Result<*mut c_void> {
         self.first()?.answer()
     }
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Changes the value that observers of the election see. No result.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_proclaim(guard: *mut ks_guard, value: ks_bytes) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(guard)?.proclaim(value.read()?)) })
+}
+
+/// Reads who leads: the leader's key with its value. Result: a `ks_kv`, or NULL without an error if there is no leader.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_leader(client: *mut ks_client, name: ks_bytes) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe {
+        Ok(handles::get(client)?
+            .election(name.name()?, None, None)
+            .leader())
+    })
+}
+
+/// Waits for the next change of leader or value; the first call returns the current leader. Result: a `ks_leader_event`. A timeout or a
+/// cancellation loses no change.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_observe_next(observer: *mut ks_observer) -> *mut ks_call {
+    prepare(|| Ok(handles::get(observer)?.next(None)))
 }

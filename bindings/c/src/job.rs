@@ -3,7 +3,7 @@
 use keystead_facade as facade;
 use keystead_facade::{JobState, arguments};
 
-use crate::arguments::{Options, flag, ks_bytes, ms, options, time};
+use crate::arguments::{Options, duration, flag, ks_bytes, ms, options};
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
@@ -105,8 +105,8 @@ pub unsafe extern "C" fn ks_job_start(
 ) -> *mut ks_call {
     // SAFETY: the program passes valid bytes, as the header says.
     prepare(|| unsafe {
-        let name = arguments::name(name.read()?)?;
-        let every = arguments::period(time(every_ms)?.unwrap_or_default())?;
+        let name = name.name()?;
+        let every = arguments::period(duration(every_ms)?)?;
         Ok(handles::get(client)?.start_job(name, every, retry.is_set(), None))
     })
 }
@@ -147,14 +147,22 @@ pub unsafe extern "C" fn ks_job_start_tick(
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
     prepare(|| unsafe {
-        let name = arguments::name(name.read()?)?;
-        let every = arguments::period(time(every_ms)?.unwrap_or_default())?;
+        let name = name.name()?;
+        let every = arguments::period(duration(every_ms)?)?;
         let (tick, given) = (options(tick)?, |ms: i64| (ms != 0).then_some(ms));
-        let offset = time(tick.offset_ms)?.unwrap_or_default();
+        let offset = duration(tick.offset_ms)?;
         let tick = arguments::tick(given(tick.scheduled_ms), given(tick.fired_ms), offset)?;
         Ok(handles::get(client)?.start_job(name, every, retry.is_set(), Some(tick)))
     })
 }
+
+/// Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_job_run_state(run: *mut ks_job_run) -> ks_state {
+    state_of(handles::with(run, |run| run.state())).into()
+}
+
+// From here on, bindings/generate writes the code.
 
 /// Records the result of a run: the exit code, 0 for success, and the last 4 KiB of `output`. The handle must still be freed. No result.
 #[unsafe(no_mangle)]
@@ -163,14 +171,8 @@ pub unsafe extern "C" fn ks_job_finish(
     exit_code: i32,
     output: ks_bytes,
 ) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
+    // SAFETY: the program passes valid pointers, as the header says.
     prepare(|| unsafe { Ok(handles::get(run)?.finish(exit_code, output.read()?)) })
-}
-
-/// Whether this process still has the run to itself, judged by the local clock. Sends nothing.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_job_run_state(run: *mut ks_job_run) -> ks_state {
-    state_of(handles::with(run, |run| run.state())).into()
 }
 
 /// Waits until the run is lost or finished. After a loss another process may start the job, so stop its work. Result: an `int64_t` with a
@@ -180,14 +182,9 @@ pub extern "C" fn ks_job_run_lost(run: *mut ks_job_run) -> *mut ks_call {
     prepare(|| Ok(handles::get(run)?.lost(None)))
 }
 
-// From here on, bindings/generate writes the code.
-
 /// Lists the jobs whose names begin with `prefix`, with their last runs. Result: a `ks_jobs`.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_job_list(
-    client: *mut ks_client,
-    prefix: crate::arguments::ks_bytes,
-) -> *mut ks_call {
+pub unsafe extern "C" fn ks_job_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| Ok(handles::get(client)?.jobs(unsafe { prefix.read() }?)))
+    prepare(|| unsafe { Ok(handles::get(client)?.jobs(prefix.read()?)) })
 }

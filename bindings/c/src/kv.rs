@@ -9,13 +9,6 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 
-/// Reads one key. Result: a `ks_kv`, or NULL without an error if the key does not exist.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_get(client: *mut ks_client, key: ks_bytes) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.get_key(arguments::one_key(key.read()?)?)) })
-}
-
 /// By which field a result is sorted.
 #[repr(C)]
 pub enum ks_sort {
@@ -160,12 +153,6 @@ pub unsafe extern "C" fn ks_scan(
             Ok(handles::add(handles::get(client)?.scan(scan)))
         })
     }
-}
-
-/// Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_scan_next(scanner: *mut ks_scanner) -> *mut ks_call {
-    prepare(|| Ok(handles::get(scanner)?.next_batch()))
 }
 
 /// The options of a write. What is 0 has its default.
@@ -374,6 +361,17 @@ unsafe fn delete_call(
     }
 }
 
+// From here on, bindings/generate writes the code.
+
+use keystead_facade::arguments::natural;
+
+/// Reads one key. Result: a `ks_kv`, or NULL without an error if the key does not exist.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_get(client: *mut ks_client, key: ks_bytes) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(client)?.get_key(key.one_key()?)) })
+}
+
 /// Drops the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_compact(
@@ -382,8 +380,15 @@ pub extern "C" fn ks_compact(
     physical: flag,
 ) -> *mut ks_call {
     prepare(|| {
-        let revision = arguments::natural(revision)?;
-        let physical = physical.is_set();
-        Ok(handles::get(client)?.compact(Compact { revision, physical }))
+        Ok(handles::get(client)?.compact(Compact {
+            revision: natural(revision)?,
+            physical: physical.is_set(),
+        }))
     })
+}
+
+/// Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_scan_next(scanner: *mut ks_scanner) -> *mut ks_call {
+    prepare(|| Ok(handles::get(scanner)?.next_batch()))
 }

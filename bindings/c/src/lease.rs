@@ -1,9 +1,8 @@
 //! Leases that the program keeps alive itself.
 
 use keystead_facade as facade;
-use keystead_facade::arguments;
 
-use crate::arguments::{flag, ks_bytes, ms, time};
+use crate::arguments::{flag, ks_bytes, ms};
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::handles;
@@ -87,14 +86,17 @@ impl Record for Vec<i64> {
 
 answers!(facade::Granted, facade::TimeToLive, Vec<i64>);
 
+// From here on, bindings/generate writes the code.
+
+use keystead_facade::arguments::natural;
+
+use crate::arguments::ttl;
+
 /// Grants a lease of `ttl_ms`, at least a second. It ends unless `ks_lease_keep_alive` renews it; `ks_session_open` does that by itself.
 /// Result: a `ks_lease`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_grant(client: *mut ks_client, ttl_ms: i64) -> *mut ks_call {
-    prepare(|| {
-        let ttl = arguments::ttl(time(ttl_ms)?.unwrap_or_default())?;
-        Ok(handles::get(client)?.grant(ttl))
-    })
+    prepare(|| Ok(handles::get(client)?.grant(ttl(ttl_ms)?)))
 }
 
 /// Reads the remaining time of a lease, and with `keys` the keys that are attached to it. Result: a `ks_lease_status`.
@@ -104,13 +106,8 @@ pub extern "C" fn ks_lease_time_to_live(
     lease: i64,
     keys: flag,
 ) -> *mut ks_call {
-    prepare(|| {
-        let lease = arguments::natural(lease)?;
-        Ok(handles::get(client)?.time_to_live(lease, keys.is_set()))
-    })
+    prepare(|| Ok(handles::get(client)?.time_to_live(natural(lease)?, keys.is_set())))
 }
-
-// From here on, bindings/generate writes the code.
 
 /// Lists all leases. Result: a `ks_leases`.
 #[unsafe(no_mangle)]
@@ -121,13 +118,11 @@ pub extern "C" fn ks_lease_list(client: *mut ks_client) -> *mut ks_call {
 /// Renews a lease once. Result: an `int64_t` with its remaining time in milliseconds.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_keep_alive(client: *mut ks_client, lease: i64) -> *mut ks_call {
-    prepare(|| {
-        Ok(handles::get(client)?.keep_alive_once(keystead_facade::arguments::natural(lease)?))
-    })
+    prepare(|| Ok(handles::get(client)?.keep_alive_once(natural(lease)?)))
 }
 
 /// Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_revoke(client: *mut ks_client, lease: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.revoke(keystead_facade::arguments::natural(lease)?)))
+    prepare(|| Ok(handles::get(client)?.revoke(natural(lease)?)))
 }

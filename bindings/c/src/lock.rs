@@ -58,7 +58,7 @@ pub(crate) struct Wanted {
 
 /// # Safety
 /// The pointers are valid.
-pub(crate) unsafe fn wanted(
+unsafe fn wanted(
     client: *mut ks_client,
     name: ks_bytes,
     given: *const ks_lock_options,
@@ -321,12 +321,6 @@ pub unsafe extern "C" fn ks_try_acquire(
     }
 }
 
-/// Releases a lock or a permit, or resigns a leadership. The handle must still be freed. No result. Releasing it again does nothing.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_unlock(guard: *mut ks_guard) -> *mut ks_call {
-    prepare(|| Ok(handles::get(guard)?.release()))
-}
-
 /// A number that is higher for each later holder. Pass it to other systems, which refuse lower ones. 0 if there is no such guard.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_fencing_token(guard: *mut ks_guard) -> i64 {
@@ -372,12 +366,6 @@ pub unsafe extern "C" fn ks_guard_check(guard: *mut ks_guard, error: *mut *mut k
     unsafe { now(error, false, || handles::get(guard)?.check().map(|()| true)) }
 }
 
-/// Waits until the lock is lost or released. Result: an `int64_t` with a `ks_loss`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_guard_lost(guard: *mut ks_guard) -> *mut ks_call {
-    prepare(|| Ok(handles::get(guard)?.lost(None)))
-}
-
 /// Writes one key if the lock is still held, which the server checks in the same step. `options` may be NULL and must have no condition.
 /// Result: a `ks_put_result`. Fails with `KS_ERROR_KIND_LOCK_LOST`, and writes nothing, if the lock is no longer held.
 #[unsafe(no_mangle)]
@@ -408,12 +396,21 @@ pub unsafe extern "C" fn ks_guard_txn(guard: *mut ks_guard, txn: *const ks_txn) 
 
 // From here on, bindings/generate writes the code.
 
+/// Releases a lock or a permit, or resigns a leadership. The handle must still be freed. No result. Releasing it again does nothing.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_unlock(guard: *mut ks_guard) -> *mut ks_call {
+    prepare(|| Ok(handles::get(guard)?.release()))
+}
+
+/// Waits until the lock is lost or released. Result: an `int64_t` with a `ks_loss`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_guard_lost(guard: *mut ks_guard) -> *mut ks_call {
+    prepare(|| Ok(handles::get(guard)?.lost(None)))
+}
+
 /// Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_lock_list(
-    client: *mut ks_client,
-    prefix: crate::arguments::ks_bytes,
-) -> *mut ks_call {
+pub unsafe extern "C" fn ks_lock_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| Ok(handles::get(client)?.locks(unsafe { prefix.read() }?)))
+    prepare(|| unsafe { Ok(handles::get(client)?.locks(prefix.read()?)) })
 }

@@ -3,9 +3,9 @@
 use std::ffi::{c_char, c_int};
 
 use keystead_facade as facade;
-use keystead_facade::{Alarm, AlarmKind, Error};
+use keystead_facade::{Alarm, AlarmKind, Error, Result};
 
-use crate::arguments::{numbered, path};
+use crate::arguments::numbered;
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::handles;
@@ -105,6 +105,14 @@ pub enum ks_alarm_kind {
 }
 numbered!(ks_alarm_kind: Unknown NoSpace Corrupt);
 
+fn alarm_kind(number: c_int) -> Result<AlarmKind> {
+    match ks_alarm_kind::read(number)? {
+        ks_alarm_kind::Corrupt => Ok(AlarmKind::Corrupt),
+        ks_alarm_kind::NoSpace => Ok(AlarmKind::NoSpace),
+        ks_alarm_kind::Unknown => Err(Error::invalid("the kind of the alarm is unknown")),
+    }
+}
+
 /// An alarm of one member.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -183,35 +191,11 @@ answers!(
     facade::SavedSnapshot
 );
 
-/// Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_disarm(client: *mut ks_client, member_id: u64, kind: c_int) -> *mut ks_call {
-    prepare(|| {
-        let kind = match ks_alarm_kind::read(kind)? {
-            ks_alarm_kind::Corrupt => AlarmKind::Corrupt,
-            ks_alarm_kind::NoSpace => AlarmKind::NoSpace,
-            ks_alarm_kind::Unknown => {
-                return Err(Error::invalid("the kind of the alarm is unknown"));
-            }
-        };
-        Ok(handles::get(client)?.disarm(Alarm { member_id, kind }))
-    })
-}
-
-/// Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_save_snapshot(
-    client: *mut ks_client,
-    file: *const c_char,
-) -> *mut ks_call {
-    // SAFETY: the program passes a valid path, as the header says.
-    prepare(|| unsafe {
-        let file = path(file)?.ok_or_else(|| Error::invalid("the path is NULL"))?;
-        Ok(handles::get(client)?.save_snapshot(file))
-    })
-}
-
 // From here on, bindings/generate writes the code.
+
+use keystead_facade::arguments::natural;
+
+use crate::arguments::required_path;
 
 /// Reads the status of the member that answers. Result: a `ks_status`.
 #[unsafe(no_mangle)]
@@ -228,7 +212,7 @@ pub extern "C" fn ks_defragment(client: *mut ks_client) -> *mut ks_call {
 /// Computes the hash of a member's keys up to `revision`; 0 stands for the newest. Result: a `ks_hash_result`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_hash(client: *mut ks_client, revision: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.hash(keystead_facade::arguments::natural(revision)?)))
+    prepare(|| Ok(handles::get(client)?.hash(natural(revision)?)))
 }
 
 /// Lists the active alarms of all members. Result: a `ks_alarm_list`.
@@ -237,8 +221,29 @@ pub extern "C" fn ks_alarms(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.alarms()))
 }
 
+/// Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_disarm(client: *mut ks_client, member_id: u64, kind: c_int) -> *mut ks_call {
+    prepare(|| {
+        Ok(handles::get(client)?.disarm(Alarm {
+            member_id,
+            kind: alarm_kind(kind)?,
+        }))
+    })
+}
+
 /// Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_move_leader(client: *mut ks_client, target: u64) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.move_leader(target)))
+}
+
+/// Saves a snapshot of a member to a file. Result: a `ks_snapshot`. After a failure there is no file.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_save_snapshot(
+    client: *mut ks_client,
+    path: *const c_char,
+) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(client)?.save_snapshot(required_path(path)?)) })
 }

@@ -91,7 +91,7 @@ unsafe fn register(
 ) -> Result<Register> {
     // SAFETY: the caller promises it.
     unsafe {
-        let service = arguments::name(service.read()?)?;
+        let service = service.name()?;
         let metadata = optional_text(metadata)?.unwrap_or_else(|| "null".into());
         let endpoint = arguments::endpoint(text(address, "the address")?, &metadata)?;
         let register = Register::new(service, endpoint);
@@ -245,6 +245,10 @@ pub unsafe extern "C" fn ks_registration_failure(
     unsafe { now(error, std::ptr::null_mut(), failure) }
 }
 
+// From here on, bindings/generate writes the code.
+
+use crate::arguments::duration;
+
 /// Ends a registration and its check. The address stays in the registry only if it has other registrations. The handle must still be freed. No result.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_withdraw(registration: *mut ks_registration) -> *mut ks_call {
@@ -255,5 +259,5 @@ pub extern "C" fn ks_withdraw(registration: *mut ks_registration) -> *mut ks_cal
 /// ended. The handle must still be freed. No result.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_drain(registration: *mut ks_registration, drain_ms: i64) -> *mut ks_call {
-    prepare(|| Ok(get(registration)?.drain(time(drain_ms)?.unwrap_or_default())))
+    prepare(|| Ok(get(registration)?.drain(duration(drain_ms)?)))
 }

@@ -23,7 +23,7 @@ answers_with_handle!(facade::Resolver => ks_resolver);
 pub unsafe extern "C" fn ks_resolve(client: *mut ks_client, service: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid bytes, as the header says.
     prepare(|| unsafe {
-        let service = arguments::name(service.read()?)?;
+        let service = service.name()?;
         Ok(handles::get(client)?.resolve(service))
     })
 }
@@ -158,14 +158,16 @@ pub unsafe extern "C" fn ks_resolver_changed(
     })
 }
 
-/// Waits until the resolver knows every registration that ended before this call. Result: an `int64_t` with its revision.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_resolver_sync(resolver: *mut ks_resolver) -> *mut ks_call {
-    prepare(|| Ok(handles::get(resolver)?.sync()))
-}
-
 /// Closes the resolver. Its handle must still be freed. Returns false if there is no such resolver.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_resolver_close(resolver: *mut ks_resolver) -> bool {
     handles::with(resolver, |resolver| resolver.close()).is_ok()
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Waits until the resolver knows every registration that ended before this call. Result: an `int64_t` with its revision.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_resolver_sync(resolver: *mut ks_resolver) -> *mut ks_call {
+    prepare(|| Ok(handles::get(resolver)?.sync()))
 }

@@ -109,9 +109,11 @@ impl Record for Vec<facade::Service> {
 
 answers!(Vec<facade::Service>);
 
+// From here on, bindings/generate writes the code.
+
 /// Lists the services whose names begin with `prefix`, with their healthy and their failing endpoints. Result: a `ks_services`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_service_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| Ok(handles::get(client)?.services(unsafe { prefix.read() }?)))
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(client)?.services(prefix.read()?)) })
 }

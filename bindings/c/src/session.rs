@@ -1,9 +1,9 @@
 //! Sessions: leases that are kept alive.
 
 use keystead_facade as facade;
-use keystead_facade::{ErrorKind, Loss, Result, SessionState, arguments};
+use keystead_facade::{ErrorKind, Loss, Result, SessionState};
 
-use crate::arguments::{NO_LEASE, ks_bytes, ms, time};
+use crate::arguments::{NO_LEASE, ks_bytes, ms};
 use crate::call::{in_background, ks_call, prepare};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
@@ -81,15 +81,6 @@ pub(crate) fn state_of(found: Result<SessionState>) -> SessionState {
     })
 }
 
-/// Grants a lease of `ttl_ms`, at least a second, and keeps it alive. Result: a `ks_session`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_session_open(client: *mut ks_client, ttl_ms: i64) -> *mut ks_call {
-    prepare(|| {
-        let ttl = arguments::ttl(time(ttl_ms)?.unwrap_or_default())?;
-        Ok(handles::get(client)?.session(ttl))
-    })
-}
-
 /// The id of the session's lease. -1 if there is no such session, which every call refuses as a lease.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_lease(session: *mut ks_session) -> i64 {
@@ -120,6 +111,16 @@ pub extern "C" fn ks_session_loss(session: *mut ks_session) -> ks_loss {
     state_of(handles::with(session, |session| session.state())).into()
 }
 
+// From here on, bindings/generate writes the code.
+
+use crate::arguments::ttl;
+
+/// Grants a lease of `ttl_ms`, at least a second, and keeps it alive. Result: a `ks_session`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_session_open(client: *mut ks_client, ttl_ms: i64) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.session(ttl(ttl_ms)?)))
+}
+
 /// Waits until the session is lost. Result: an `int64_t` with a `ks_loss`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_lost(session: *mut ks_session) -> *mut ks_call {
@@ -133,11 +134,8 @@ pub unsafe extern "C" fn ks_session_put(
     key: ks_bytes,
     value: ks_bytes,
 ) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe {
-        let key = arguments::one_key(key.read()?)?;
-        Ok(handles::get(session)?.put(key, value.read()?))
-    })
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(session)?.put(key.one_key()?, value.read()?)) })
 }
 
 /// Ends the session and deletes its keys. The handle must still be freed. No result.

@@ -3,7 +3,7 @@
 use std::ffi::c_int;
 
 use keystead_facade as facade;
-use keystead_facade::{Bytes, Isolation, Put, arguments};
+use keystead_facade::{Bytes, Isolation, Put};
 
 use crate::arguments::{ks_bytes, ks_keys, numbered};
 use crate::call::{ks_call, prepare};
@@ -65,19 +65,6 @@ pub unsafe extern "C" fn ks_stm_new(
     unsafe { now(error, std::ptr::null_mut(), new) }
 }
 
-/// Begins a run. Result: a `ks_stm_run`.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_stm_begin(stm: *mut ks_stm) -> *mut ks_call {
-    prepare(|| Ok(handles::get(stm)?.begin()))
-}
-
-/// Reads a key, including the run's own writes. Result: a `ks_bytes` with the value, or NULL without an error if the key does not exist.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_stm_get(run: *mut ks_stm_run, key: ks_bytes) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(run)?.get(arguments::one_key(key.read()?)?)) })
-}
-
 /// A key and its value.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -115,13 +102,6 @@ impl Record for Vec<(Bytes, Bytes)> {
 
 answers!(Vec<(Bytes, Bytes)>);
 
-/// Reads a range of keys, including the run's own writes. Result: a `ks_pairs`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn ks_stm_range(run: *mut ks_stm_run, keys: ks_keys) -> *mut ks_call {
-    // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(run)?.range(keys.read()?)) })
-}
-
 /// Writes a key with the commit. `lease` is 0 for none. Returns false, with an error, if the run has ended or an argument is wrong.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_stm_put(
@@ -134,7 +114,7 @@ pub unsafe extern "C" fn ks_stm_put(
     // SAFETY: the program passes valid pointers, as the header says.
     unsafe {
         now(error, false, || {
-            let put = Put::new(arguments::one_key(key.read()?)?, value.read()?);
+            let put = Put::new(key.one_key()?, value.read()?);
             let lease = crate::arguments::lease(lease)?;
             handles::get(run)?.put(Put { lease, ..put }).map(|()| true)
         })
@@ -151,10 +131,32 @@ pub unsafe extern "C" fn ks_stm_delete(
     // SAFETY: the program passes valid pointers, as the header says.
     unsafe {
         now(error, false, || {
-            let key = arguments::one_key(key.read()?)?;
+            let key = key.one_key()?;
             handles::get(run)?.delete(key).map(|()| true)
         })
     }
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Begins a run. Result: a `ks_stm_run`.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_stm_begin(stm: *mut ks_stm) -> *mut ks_call {
+    prepare(|| Ok(handles::get(stm)?.begin()))
+}
+
+/// Reads a key, including the run's own writes. Result: a `ks_bytes` with the value, or NULL without an error if the key does not exist.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_stm_get(run: *mut ks_stm_run, key: ks_bytes) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(run)?.get(key.one_key()?)) })
+}
+
+/// Reads a range of keys, including the run's own writes. Result: a `ks_pairs`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_stm_range(run: *mut ks_stm_run, keys: ks_keys) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(run)?.range(keys.read()?)) })
 }
 
 /// Commits a run if nothing that it read has changed, and ends it. Result: an `int64_t`: 1 if it was committed; 0 if another run must begin.

@@ -1,7 +1,7 @@
 //! Read-modify-write of one key.
 
 use keystead_facade as facade;
-use keystead_facade::{Change, arguments};
+use keystead_facade::Change;
 
 use crate::arguments::ks_bytes;
 use crate::call::{ks_call, prepare};
@@ -25,16 +25,10 @@ pub unsafe extern "C" fn ks_update_new(
     // SAFETY: the program passes valid pointers, as the header says.
     unsafe {
         now(error, std::ptr::null_mut(), || {
-            let key = arguments::one_key(key.read()?)?;
+            let key = key.one_key()?;
             Ok(handles::add(handles::get(client)?.update(key)))
         })
     }
-}
-
-/// Reads the key. Result: a `ks_kv`, or NULL without an error if it does not exist.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_update_read(update: *mut ks_update) -> *mut ks_call {
-    prepare(|| Ok(handles::get(update)?.read()))
 }
 
 /// Writes the new value if the key is as it was read; NULL deletes the key. Result: a `ks_header`, or NULL without an error if another client
@@ -60,4 +54,12 @@ pub unsafe extern "C" fn ks_update_current(
     };
     // SAFETY: `error` is NULL or may be written to, as the header says.
     unsafe { now(error, std::ptr::null_mut(), current) }
+}
+
+// From here on, bindings/generate writes the code.
+
+/// Reads the key. Result: a `ks_kv`, or NULL without an error if it does not exist.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_update_read(update: *mut ks_update) -> *mut ks_call {
+    prepare(|| Ok(handles::get(update)?.read()))
 }

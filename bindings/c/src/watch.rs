@@ -107,18 +107,6 @@ pub unsafe extern "C" fn ks_watch(
     })
 }
 
-/// Waits for the next notices and returns those that have arrived, with `max` changes or slightly more. Result: a `ks_notices`, or NULL without
-/// an error after `ks_watch_cancel`.
-///
-/// A timeout or a cancellation loses no notice. If the watch has failed, the call fails with the reason.
-#[unsafe(no_mangle)]
-pub extern "C" fn ks_watch_next(watcher: *mut ks_watcher, max: usize) -> *mut ks_call {
-    prepare(|| {
-        let watcher = handles::get(watcher)?;
-        Ok(watcher.next_batch(arguments::batch_size(max)?, None))
-    })
-}
-
 /// Ends the watch and drops the notices that were not read. Its handle must still be freed. Returns false if there is no such watch.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_watch_cancel(watcher: *mut ks_watcher) -> bool {
@@ -362,4 +350,17 @@ impl Answer for facade::Reservation<Notice> {
     fn answer(self) -> facade::Result<*mut c_void> {
         self.batch()?.answer()
     }
+}
+
+// From here on, bindings/generate writes the code.
+
+use keystead_facade::arguments::batch_size;
+
+/// Waits for the next notices and returns those that have arrived, with `max` changes or slightly more. Result: a `ks_notices`, or NULL without
+/// an error after `ks_watch_cancel`.
+///
+/// A timeout or a cancellation loses no notice. If the watch has failed, the call fails with the reason.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_watch_next(watcher: *mut ks_watcher, max: usize) -> *mut ks_call {
+    prepare(|| Ok(handles::get(watcher)?.next_batch(batch_size(max)?, None)))
 }

@@ -46,6 +46,11 @@ static const char *text(void) {
     return all[chance(sizeof all / sizeof *all)];
 }
 
+static const char *const *texts(void) {
+    static const char *const all[] = {"http://127.0.0.1:1", "", "\xff", NULL};
+    return all;
+}
+
 /* Random calls delete keys and users, so an endpoint must not name a host. */
 static const char *no_server(void) {
     static const char *const all[] = {NULL, "", "gopher://127.0.0.1:1", "http://127.0.0.1:1", "\xff", "http://["};
@@ -121,83 +126,43 @@ static ks_txn *txn(void) {
 static ks_call *forwarded_call(void);
 
 static ks_call *random_call(void) {
-    static const char *const urls[] = {"http://127.0.0.1:1", "", "\xff", NULL};
     ks_registration_status status = {.registered = chance(2), .revision = integer(), .loss = small()};
     ks_service_endpoints no_endpoints = {.len = chance(2) ? 0 : SIZE_MAX};
+    /* The default stands for more functions than all the cases. */
     switch (chance(88)) {
     case 0: return ks_connect(no_server(), ANY(ks_connect_options));
-    case 1: return ks_at(any(), no_server());
-    case 2: return chance(50) > 0 ? NULL : ks_close(any());
-    case 3: return ks_get(any(), bytes());
-    case 4: return ks_range(any(), keys(), range_options());
-    case 5: return ks_scan_next(any());
-    case 6: return chance(2) ? ks_put(any(), bytes(), bytes(), ANY(ks_put_options)) : ks_put_if(any(), bytes(), bytes(), integer(), ANY(ks_put_options));
-    case 7: return chance(2) ? ks_delete(any(), keys(), ANY(ks_delete_options)) : ks_delete_if(any(), keys(), integer(), ANY(ks_delete_options));
-    case 8: return ks_compact(any(), integer(), chance(2));
-    case 9: return ks_txn_run(any(), txn());
-    case 10: return ks_update_read(any());
-    case 11: return ks_update_write(any(), bytes());
-    case 12: return ks_stm_begin(any());
-    case 13: return ks_stm_get(any(), bytes());
-    case 14: return ks_stm_range(any(), keys());
-    case 15: return ks_stm_commit(any());
-    case 16: return ks_watch(any(), keys(), watch_options());
-    case 17: return ks_watch_next(any(), (size_t)integer());
-    case 18: return ks_lease_grant(any(), integer());
-    case 19: return ks_lease_time_to_live(any(), integer(), chance(2));
-    case 20: return ks_session_open(any(), integer());
-    case 21: return ks_session_lost(any());
-    case 22: return ks_session_put(any(), bytes(), bytes());
-    case 23: return ks_session_close(any());
-    case 24: return ks_lock(any(), bytes(), lock_options());
-    case 25: return ks_try_lock(any(), bytes(), lock_options());
-    case 26: return ks_read_lock(any(), bytes(), lock_options());
-    case 27: return ks_try_read_lock(any(), bytes(), lock_options());
-    case 28: return ks_write_lock(any(), bytes(), lock_options());
-    case 29: return ks_try_write_lock(any(), bytes(), lock_options());
-    case 30: return ks_acquire(any(), bytes(), integer(), lock_options());
-    case 31: return ks_try_acquire(any(), bytes(), integer(), lock_options());
-    case 32: return ks_unlock(any());
-    case 33: return ks_guard_lost(any());
-    case 34: return ks_guard_put(any(), bytes(), bytes(), ANY(ks_put_options));
-    case 35: return ks_guard_txn(any(), txn());
-    case 36: return ks_campaign(any(), bytes(), bytes(), lock_options());
-    case 37: return ks_proclaim(any(), bytes());
-    case 38: return ks_leader(any(), bytes());
-    case 39: return ks_observe_next(any());
-    case 40: return ks_barrier_hold(any(), bytes());
-    case 41: return ks_barrier_release(any(), bytes());
-    case 42: return ks_barrier_wait(any(), bytes());
-    case 43: return ks_enqueue(any(), bytes(), bytes());
-    case 44: return ks_dequeue(any(), bytes(), integer());
-    case 45: return ks_register(any(), bytes(), text(), text(), integer());
-    case 46: return ks_registration_changed(any(), chance(2) ? &status : NULL);
-    case 47: return ks_withdraw(any());
-    case 48: return ks_resolve(any(), bytes());
-    case 49: return ks_resolver_changed(any(), chance(2) ? &no_endpoints : NULL);
-    case 50: return ks_resolver_sync(any());
-    case 51: return ks_cache_open(any(), keys(), (size_t)integer());
-    case 52: return ks_cache_sync(any());
-    case 53: return ks_cache_reach(any(), integer());
-    case 54: return ks_subscription_next(any(), (size_t)integer());
-    case 55: return chance(50) > 0 ? NULL : ks_defragment(any());
-    case 56: return ks_disarm(any(), (uint64_t)integer(), small());
-    case 57: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
-    case 58: return ks_member_list(any(), chance(2));
-    case 59: return ks_member_add(any(), urls, chance(2) ? 4 : SIZE_MAX, true);
-    case 60: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? urls : NULL, chance(5));
-    case 61: return ks_user_add(any(), text(), text());
-    case 62: return chance(2) ? ks_user_grant_role(any(), text(), "k") : ks_user_revoke_role(any(), text(), NULL);
-    case 63: return chance(2) ? ks_job_start(any(), bytes(), integer(), chance(2)) : ks_job_start_tick(any(), bytes(), integer(), chance(2), ANY(ks_tick));
-    case 64: return ks_job_finish(any(), small(), bytes());
-    case 65: return ks_role_grant(any(), text(), small(), keys());
-    case 66: return ks_role_revoke(any(), text(), keys());
-    case 67: return ks_register_checked(any(), bytes(), text(), text(), integer(), any_check());
-    case 68: return ks_registration_state_changed(any(), small());
-    case 69: return ks_drain(any(), integer());
-    case 70: return ks_resolve_with(any(), bytes(), ANY(ks_resolve_options));
-    case 71: return ks_service_list(any(), bytes());
-    case 72: return ks_job_run_lost(any());
+    case 1: return chance(50) > 0 ? NULL : ks_close(any());
+    case 2: return ks_range(any(), keys(), range_options());
+    case 3: return chance(2) ? ks_put(any(), bytes(), bytes(), ANY(ks_put_options)) : ks_put_if(any(), bytes(), bytes(), integer(), ANY(ks_put_options));
+    case 4: return chance(2) ? ks_delete(any(), keys(), ANY(ks_delete_options)) : ks_delete_if(any(), keys(), integer(), ANY(ks_delete_options));
+    case 5: return ks_txn_run(any(), txn());
+    case 6: return ks_update_write(any(), bytes());
+    case 7: return ks_watch(any(), keys(), watch_options());
+    case 8: return ks_lock(any(), bytes(), lock_options());
+    case 9: return ks_try_lock(any(), bytes(), lock_options());
+    case 10: return ks_read_lock(any(), bytes(), lock_options());
+    case 11: return ks_try_read_lock(any(), bytes(), lock_options());
+    case 12: return ks_write_lock(any(), bytes(), lock_options());
+    case 13: return ks_try_write_lock(any(), bytes(), lock_options());
+    case 14: return ks_acquire(any(), bytes(), integer(), lock_options());
+    case 15: return ks_try_acquire(any(), bytes(), integer(), lock_options());
+    case 16: return ks_guard_put(any(), bytes(), bytes(), ANY(ks_put_options));
+    case 17: return ks_guard_txn(any(), txn());
+    case 18: return ks_campaign(any(), bytes(), bytes(), lock_options());
+    case 19: return ks_dequeue(any(), bytes(), integer());
+    case 20: return ks_register(any(), bytes(), text(), text(), integer());
+    case 21: return ks_registration_changed(any(), chance(2) ? &status : NULL);
+    case 22: return ks_resolve(any(), bytes());
+    case 23: return ks_resolver_changed(any(), chance(2) ? &no_endpoints : NULL);
+    case 24: return ks_cache_open(any(), keys(), (size_t)integer());
+    case 25: return chance(50) > 0 ? NULL : ks_defragment(any());
+    /* Only learners, because a voter that never starts would end the quorum. */
+    case 26: return ks_member_add(any(), texts(), chance(2) ? 4 : SIZE_MAX, true);
+    case 27: return chance(2) ? ks_user_grant_role(any(), text(), "k") : ks_user_revoke_role(any(), text(), NULL);
+    case 28: return chance(2) ? ks_job_start(any(), bytes(), integer(), chance(2)) : ks_job_start_tick(any(), bytes(), integer(), chance(2), ANY(ks_tick));
+    case 29: return ks_register_checked(any(), bytes(), text(), text(), integer(), any_check());
+    case 30: return ks_registration_state_changed(any(), small());
+    case 31: return ks_resolve_with(any(), bytes(), ANY(ks_resolve_options));
     default: return forwarded_call();
     }
 }
@@ -346,30 +311,71 @@ int main(void) {
 // From here on, bindings/generate writes the code.
 
 static ks_call *forwarded_call(void) {
-    switch (chance(23)) {
-    case 0: return ks_lease_list(any());
-    case 1: return ks_lock_list(any(), bytes());
-    case 2: return ks_job_list(any(), bytes());
-    case 3: return ks_sync_endpoints(any());
-    case 4: return ks_lease_keep_alive(any(), integer());
-    case 5: return ks_lease_revoke(any(), integer());
-    case 6: return ks_member_status(any());
-    case 7: return ks_hash(any(), integer());
-    case 8: return ks_alarms(any());
-    case 9: return ks_move_leader(any(), (uint64_t)integer());
-    case 10: return ks_member_remove(any(), (uint64_t)integer());
-    case 11: return ks_member_promote(any(), (uint64_t)integer());
-    case 12: return ks_auth_enable(any());
-    case 13: return ks_auth_disable(any());
-    case 14: return ks_auth_status(any());
-    case 15: return ks_user_delete(any(), text());
-    case 16: return ks_user_roles(any(), text());
-    case 17: return ks_user_list(any());
-    case 18: return ks_user_change_password(any(), text(), text());
-    case 19: return ks_role_add(any(), text());
-    case 20: return ks_role_delete(any(), text());
-    case 21: return ks_role_permissions(any(), text());
-    case 22: return ks_role_list(any());
+    switch (chance(64)) {
+    case 0: return ks_at(any(), no_server());
+    case 1: return ks_sync_endpoints(any());
+    case 2: return ks_get(any(), bytes());
+    case 3: return ks_compact(any(), integer(), chance(2));
+    case 4: return ks_scan_next(any());
+    case 5: return ks_update_read(any());
+    case 6: return ks_stm_begin(any());
+    case 7: return ks_stm_get(any(), bytes());
+    case 8: return ks_stm_range(any(), keys());
+    case 9: return ks_stm_commit(any());
+    case 10: return ks_watch_next(any(), (size_t)integer());
+    case 11: return ks_cache_sync(any());
+    case 12: return ks_cache_reach(any(), integer());
+    case 13: return ks_subscription_next(any(), (size_t)integer());
+    case 14: return ks_lease_grant(any(), integer());
+    case 15: return ks_lease_time_to_live(any(), integer(), chance(2));
+    case 16: return ks_lease_list(any());
+    case 17: return ks_lease_keep_alive(any(), integer());
+    case 18: return ks_lease_revoke(any(), integer());
+    case 19: return ks_session_open(any(), integer());
+    case 20: return ks_session_lost(any());
+    case 21: return ks_session_put(any(), bytes(), bytes());
+    case 22: return ks_session_close(any());
+    case 23: return ks_unlock(any());
+    case 24: return ks_guard_lost(any());
+    case 25: return ks_lock_list(any(), bytes());
+    case 26: return ks_proclaim(any(), bytes());
+    case 27: return ks_leader(any(), bytes());
+    case 28: return ks_observe_next(any());
+    case 29: return ks_job_finish(any(), small(), bytes());
+    case 30: return ks_job_run_lost(any());
+    case 31: return ks_job_list(any(), bytes());
+    case 32: return ks_enqueue(any(), bytes(), bytes());
+    case 33: return ks_barrier_hold(any(), bytes());
+    case 34: return ks_barrier_release(any(), bytes());
+    case 35: return ks_barrier_wait(any(), bytes());
+    case 36: return ks_withdraw(any());
+    case 37: return ks_drain(any(), integer());
+    case 38: return ks_resolver_sync(any());
+    case 39: return ks_service_list(any(), bytes());
+    case 40: return ks_member_status(any());
+    case 41: return ks_hash(any(), integer());
+    case 42: return ks_alarms(any());
+    case 43: return ks_disarm(any(), (uint64_t)integer(), small());
+    case 44: return ks_move_leader(any(), (uint64_t)integer());
+    case 45: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
+    case 46: return ks_member_list(any(), chance(2));
+    case 47: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? texts() : NULL, chance(2) ? chance(5) : SIZE_MAX);
+    case 48: return ks_member_remove(any(), (uint64_t)integer());
+    case 49: return ks_member_promote(any(), (uint64_t)integer());
+    case 50: return ks_auth_enable(any());
+    case 51: return ks_auth_disable(any());
+    case 52: return ks_auth_status(any());
+    case 53: return ks_user_add(any(), text(), text());
+    case 54: return ks_user_delete(any(), text());
+    case 55: return ks_user_roles(any(), text());
+    case 56: return ks_user_list(any());
+    case 57: return ks_user_change_password(any(), text(), text());
+    case 58: return ks_role_add(any(), text());
+    case 59: return ks_role_delete(any(), text());
+    case 60: return ks_role_permissions(any(), text());
+    case 61: return ks_role_list(any());
+    case 62: return ks_role_grant(any(), text(), small(), keys());
+    case 63: return ks_role_revoke(any(), text(), keys());
     default: return NULL;
     }
 }

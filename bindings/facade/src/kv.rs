@@ -2,8 +2,8 @@
 
 use keystead_client::bytes::Bytes;
 use keystead_client::{
-    Compact, Compare, Delete, DeleteResult, Expected, Header, KeyRange, KeyValue, Op, OpResult,
-    Put, PutResult, Range, RangeResult, Scan, Txn, TxnResult,
+    Compare, Delete, DeleteResult, Expected, Header, KeyRange, KeyValue, Op, OpResult, Put,
+    PutResult, Range, RangeResult, Scan, Txn, TxnResult,
 };
 
 use crate::call::Call;
@@ -65,11 +65,6 @@ impl Client {
                 _ => None,
             },
         )
-    }
-
-    /// Compacts the history before a revision.
-    pub fn compact(&self, compact: Compact) -> Call<Header> {
-        self.call(move |client| async move { client.compact(compact).await })
     }
 
     /// Runs `change` if `expected` holds, and reads the key otherwise. `done` takes the result of the change.

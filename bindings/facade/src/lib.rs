@@ -13,7 +13,7 @@
 //! [`runtime`] holds the process's one runtime, [`fork`] keeps forked children away from it, and [`logs`] holds the client's log records.
 //! [`platform`] has what differs between operating systems.
 //! Each other file covers one subject, such as locks; each method creates a call. `forwarded.rs` is generated: it has the
-//! methods that add nothing to the client's.
+//! methods that add nothing to the client's, and `adapted.rs` those that add little.
 //! This crate never touches an interpreter, a callback or a lock of a language.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
@@ -27,15 +27,14 @@ macro_rules! failpoint {
     };
 }
 
+mod adapted;
 pub mod arguments;
-mod auth;
 mod bell;
 mod blocking;
 mod cache;
 mod call;
 mod check;
 mod client;
-mod cluster;
 mod completions;
 mod connect;
 mod election;
@@ -44,10 +43,8 @@ pub mod fork;
 mod forwarded;
 mod job;
 mod kv;
-mod lease;
 mod lock;
 pub mod logs;
-mod maintenance;
 mod patience;
 pub mod platform;
 mod prefetch;

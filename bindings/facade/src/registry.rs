@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{
-    CheckFailure, Endpoint, Loss, Pick, Register, RegistrationState, Resolve, Service,
-};
+use keystead_client::{CheckFailure, Endpoint, Loss, Pick, Register, RegistrationState, Resolve};
 
 use crate::call::Call;
 use crate::check::Check;
@@ -63,11 +61,6 @@ impl Client {
                 client.resolve_with(resolve).await?.with_tags(tags),
             ))))
         })
-    }
-
-    /// Reads the services whose names begin with `prefix`, with their healthy and their failing endpoints.
-    pub fn services(&self, prefix: Bytes) -> Call<Vec<Service>> {
-        self.call(move |client| async move { client.services(prefix).await })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use keystead_facade::words::Word;
 use keystead_facade::{Bytes, Error, KeyRange, Result, arguments};
 
 use crate::objects;
@@ -38,6 +39,18 @@ impl<'a> Arguments<'a> {
         Ok(arguments::natural(self.long()?)?)
     }
 
+    pub(crate) fn int(&mut self) -> Result<i32> {
+        i32::try_from(self.long()?).map_err(|error| Error::invalid(error.to_string()))
+    }
+
+    pub(crate) fn size(&mut self) -> Result<usize> {
+        Ok(usize::try_from(self.natural()?).unwrap_or(usize::MAX))
+    }
+
+    pub(crate) fn batch_size(&mut self) -> Result<usize> {
+        Ok(arguments::batch_size(self.size()?)?)
+    }
+
     pub(crate) fn member_id(&mut self) -> Result<u64> {
         Ok(self.long()?.cast_unsigned())
     }
@@ -62,6 +75,11 @@ impl<'a> Arguments<'a> {
         std::str::from_utf8(self.part()?).map_err(|error| Error::invalid(error.to_string()))
     }
 
+    /// The variant of an enum, by its name.
+    pub(crate) fn variant<T: Word>(&mut self) -> Result<T> {
+        Ok(T::from_word(self.word()?)?)
+    }
+
     pub(crate) fn text(&mut self) -> Result<String> {
         self.word().map(str::to_owned)
     }
@@ -71,6 +89,10 @@ impl<'a> Arguments<'a> {
         let nanos = u64::try_from(self.long()?);
         let nanos = nanos.map_err(|_| Error::invalid("a duration must not be negative"))?;
         Ok(Duration::from_nanos(nanos))
+    }
+
+    pub(crate) fn ttl(&mut self) -> Result<Duration> {
+        Ok(arguments::ttl(self.duration()?)?)
     }
 
     /// How long a call may take. `None` for a call without a limit.

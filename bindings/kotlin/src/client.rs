@@ -30,9 +30,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             );
             Method::now(client.with_options(options?))
         }
-        "Client.at" => client.at(args.text()?).into(),
         "Client.isClosed" => Method::now(client.is_closed()),
-        "Client.close" => client.close().into(),
         _ => return Ok(None),
     }))
 }

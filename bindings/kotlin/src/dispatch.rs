@@ -6,8 +6,8 @@ use crate::arguments::Arguments;
 use crate::method::{Method, Submit, caught};
 use crate::reply::Reply;
 use crate::{
-    auth, cache, check, client, cluster, election, forwarded, job, kv, lease, lock, maintenance,
-    objects, recipes, registry, server, session, stm, threads, txn, update, watch,
+    cache, check, client, election, forwarded, guard, job, kv, objects, registry, server, session,
+    stm, threads, txn, update, watch,
 };
 
 /// Prepares the call that a request names. A wrong request is a call that fails.
@@ -44,24 +44,16 @@ fn find(name: &str, request: &mut Arguments<'_>) -> Result<Method> {
         "Kv" => kv::method(name, request)?,
         "Txn" => txn::method(name, request)?,
         "Update" => update::method(name, request)?,
-        "Stm" => stm::method(name, request)?,
+        "Stm" | "StmRun" => stm::method(name, request)?,
         "Watch" => watch::method(name, request)?,
         "Cache" => cache::method(name, request)?,
-        "Lease" => lease::method(name, request)?,
         "Session" => session::method(name, request)?,
-        "Lock" => lock::method(name, request)?,
-        "Guard" => lock::guard_method(name, request)?,
-        "Job" => job::method(name, request)?,
+        "Guard" => guard::method(name, request)?,
+        "Job" | "JobRun" => job::method(name, request)?,
         "Election" => election::method(name, request)?,
-        "RwLock" => recipes::rwlock_method(name, request)?,
-        "Semaphore" => recipes::semaphore_method(name, request)?,
-        "Barrier" => recipes::barrier_method(name, request)?,
-        "Queue" => recipes::queue_method(name, request)?,
-        "Registry" => registry::method(name, request)?,
+        "Registry" | "Registration" => registry::method(name, request)?,
+        "Resolver" => registry::resolver_method(name, request)?,
         "Check" => check::method(name, request)?,
-        "Maintenance" => maintenance::method(name, request)?,
-        "Cluster" => cluster::method(name, request)?,
-        "Auth" => auth::method(name, request)?,
         "Server" => server::method(name, request)?,
         "Threads" => threads::method(name),
         "Objects" if name == "Objects.count" => Some(Method::now(objects::count())),

@@ -1,59 +1,90 @@
-//! The methods that only forward their arguments. `bindings/generate` writes this file from `bindings/api.toml`.
+//! The calls that only pass their arguments on. `bindings/generate` writes this file from `bindings/forwarded.idl`.
 
-use keystead_facade::{Client, Result};
+use keystead_facade::{
+    Alarm, Cache, Client, Compact, Guard, JobRun, Permission, Registration, Resolver, Result,
+    Session, Stm, StmRun, Update,
+};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
+use crate::named;
 
+#[rustfmt::skip]
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     Ok(Some(match method {
-        "Client.leases" => args.object::<Client>()?.leases().into(),
-        "Client.locks" => args.object::<Client>()?.locks(args.bytes()?).into(),
-        "Client.jobs" => args.object::<Client>()?.jobs(args.bytes()?).into(),
+        "Client.at" => args.object::<Client>()?.at(args.text()?).into(),
+        "Client.close" => args.object::<Client>()?.close().into(),
         "Client.syncEndpoints" => args.object::<Client>()?.sync_endpoints().into(),
-        "Lease.keepAlive" => args
-            .object::<Client>()?
-            .keep_alive_once(args.natural()?)
-            .into(),
-        "Lease.revoke" => args.object::<Client>()?.revoke(args.natural()?).into(),
-        "Maintenance.status" => args.object::<Client>()?.status().into(),
-        "Maintenance.defragment" => args.object::<Client>()?.defragment().into(),
-        "Maintenance.hash" => args.object::<Client>()?.hash(args.natural()?).into(),
-        "Maintenance.alarms" => args.object::<Client>()?.alarms().into(),
-        "Maintenance.moveLeader" => args
-            .object::<Client>()?
-            .move_leader(args.member_id()?)
-            .into(),
-        "Cluster.removeMember" => args
-            .object::<Client>()?
-            .remove_member(args.member_id()?)
-            .into(),
-        "Cluster.promoteMember" => args
-            .object::<Client>()?
-            .promote_member(args.member_id()?)
-            .into(),
-        "Auth.enable" => args.object::<Client>()?.enable_auth().into(),
-        "Auth.disable" => args.object::<Client>()?.disable_auth().into(),
-        "Auth.status" => args.object::<Client>()?.auth_status().into(),
-        "Auth.deleteUser" => args.object::<Client>()?.delete_user(args.text()?).into(),
-        "Auth.user" => args.object::<Client>()?.user(args.text()?).into(),
-        "Auth.users" => args.object::<Client>()?.users().into(),
-        "Auth.changePassword" => args
-            .object::<Client>()?
-            .change_password(args.text()?, args.text()?)
-            .into(),
-        "Auth.grantRole" => args
-            .object::<Client>()?
-            .grant_role(args.text()?, args.text()?)
-            .into(),
-        "Auth.revokeRole" => args
-            .object::<Client>()?
-            .revoke_role(args.text()?, args.text()?)
-            .into(),
-        "Auth.addRole" => args.object::<Client>()?.add_role(args.text()?).into(),
-        "Auth.deleteRole" => args.object::<Client>()?.delete_role(args.text()?).into(),
-        "Auth.role" => args.object::<Client>()?.role(args.text()?).into(),
-        "Auth.roles" => args.object::<Client>()?.roles().into(),
+        "Client.getKey" => args.object::<Client>()?.get_key(args.one_key()?).into(),
+        "Client.compact" => args.object::<Client>()?.compact(Compact { revision: args.natural()?, physical: args.flag()? }).into(),
+        "Update.read" => args.object::<Update>()?.read().into(),
+        "Stm.begin" => args.object::<Stm>()?.begin().into(),
+        "StmRun.get" => args.object::<StmRun>()?.get(args.one_key()?).into(),
+        "StmRun.range" => args.object::<StmRun>()?.range(args.keys()?).into(),
+        "StmRun.commit" => args.object::<StmRun>()?.commit().into(),
+        "Cache.sync" => args.object::<Cache>()?.sync().into(),
+        "Cache.reach" => args.object::<Cache>()?.reach(args.natural()?).into(),
+        "Client.grant" => args.object::<Client>()?.grant(args.ttl()?).into(),
+        "Client.timeToLive" => args.object::<Client>()?.time_to_live(args.natural()?, args.flag()?).into(),
+        "Client.leases" => args.object::<Client>()?.leases().into(),
+        "Client.keepAliveOnce" => args.object::<Client>()?.keep_alive_once(args.natural()?).into(),
+        "Client.revoke" => args.object::<Client>()?.revoke(args.natural()?).into(),
+        "Client.session" => args.object::<Client>()?.session(args.ttl()?).into(),
+        "Session.put" => args.object::<Session>()?.put(args.one_key()?, args.bytes()?).into(),
+        "Session.close" => args.object::<Session>()?.close().into(),
+        "Lock.lock" => named::lock(args)?.lock(args.limit()?).into(),
+        "Lock.tryLock" => named::lock(args)?.try_lock().into(),
+        "RwLock.read" => named::rwlock(args)?.read(args.limit()?).into(),
+        "RwLock.tryRead" => named::rwlock(args)?.try_read().into(),
+        "RwLock.write" => named::rwlock(args)?.write(args.limit()?).into(),
+        "RwLock.tryWrite" => named::rwlock(args)?.try_write().into(),
+        "Semaphore.acquire" => named::semaphore(args)?.acquire(args.limit()?).into(),
+        "Semaphore.tryAcquire" => named::semaphore(args)?.try_acquire().into(),
+        "Guard.release" => args.object::<Guard>()?.release().into(),
+        "Guard.lost" => args.object::<Guard>()?.lost(args.limit()?).into(),
+        "Client.locks" => args.object::<Client>()?.locks(args.bytes()?).into(),
+        "Election.campaign" => named::election(args)?.campaign(args.bytes()?, args.limit()?).into(),
+        "Guard.proclaim" => args.object::<Guard>()?.proclaim(args.bytes()?).into(),
+        "Election.leader" => named::election(args)?.leader().into(),
+        "JobRun.finish" => args.object::<JobRun>()?.finish(args.int()?, args.bytes()?).into(),
+        "JobRun.lost" => args.object::<JobRun>()?.lost(args.limit()?).into(),
+        "Client.jobs" => args.object::<Client>()?.jobs(args.bytes()?).into(),
+        "Queue.dequeue" => named::queue(args)?.dequeue(args.limit()?).into(),
+        "Queue.enqueue" => named::queue(args)?.enqueue(args.bytes()?).into(),
+        "Barrier.hold" => named::barrier(args)?.hold().into(),
+        "Barrier.release" => named::barrier(args)?.release().into(),
+        "Barrier.wait" => named::barrier(args)?.wait(args.limit()?).into(),
+        "Registration.withdraw" => args.object::<Registration>()?.withdraw().into(),
+        "Resolver.sync" => args.object::<Resolver>()?.sync().into(),
+        "Client.services" => args.object::<Client>()?.services(args.bytes()?).into(),
+        "Client.status" => args.object::<Client>()?.status().into(),
+        "Client.defragment" => args.object::<Client>()?.defragment().into(),
+        "Client.hash" => args.object::<Client>()?.hash(args.natural()?).into(),
+        "Client.alarms" => args.object::<Client>()?.alarms().into(),
+        "Client.disarm" => args.object::<Client>()?.disarm(Alarm { member_id: args.member_id()?, kind: args.variant()? }).into(),
+        "Client.moveLeader" => args.object::<Client>()?.move_leader(args.member_id()?).into(),
+        "Client.saveSnapshot" => args.object::<Client>()?.save_snapshot(args.text()?.into()).into(),
+        "Client.members" => args.object::<Client>()?.members(args.flag()?).into(),
+        "Client.addMember" => args.object::<Client>()?.add_member(args.list(Arguments::text)?, args.flag()?).into(),
+        "Client.updateMember" => args.object::<Client>()?.update_member(args.member_id()?, args.list(Arguments::text)?).into(),
+        "Client.removeMember" => args.object::<Client>()?.remove_member(args.member_id()?).into(),
+        "Client.promoteMember" => args.object::<Client>()?.promote_member(args.member_id()?).into(),
+        "Client.enableAuth" => args.object::<Client>()?.enable_auth().into(),
+        "Client.disableAuth" => args.object::<Client>()?.disable_auth().into(),
+        "Client.authStatus" => args.object::<Client>()?.auth_status().into(),
+        "Client.addUser" => args.object::<Client>()?.add_user(args.text()?, args.optional(Arguments::text)?).into(),
+        "Client.deleteUser" => args.object::<Client>()?.delete_user(args.text()?).into(),
+        "Client.user" => args.object::<Client>()?.user(args.text()?).into(),
+        "Client.users" => args.object::<Client>()?.users().into(),
+        "Client.changePassword" => args.object::<Client>()?.change_password(args.text()?, args.text()?).into(),
+        "Client.grantRole" => args.object::<Client>()?.grant_role(args.text()?, args.text()?).into(),
+        "Client.revokeRole" => args.object::<Client>()?.revoke_role(args.text()?, args.text()?).into(),
+        "Client.addRole" => args.object::<Client>()?.add_role(args.text()?).into(),
+        "Client.deleteRole" => args.object::<Client>()?.delete_role(args.text()?).into(),
+        "Client.role" => args.object::<Client>()?.role(args.text()?).into(),
+        "Client.roles" => args.object::<Client>()?.roles().into(),
+        "Client.grantPermission" => args.object::<Client>()?.grant_permission(args.text()?, Permission { access: args.variant()?, keys: args.keys()? }).into(),
+        "Client.revokePermission" => args.object::<Client>()?.revoke_permission(args.text()?, args.keys()?).into(),
         _ => return Ok(None),
     }))
 }

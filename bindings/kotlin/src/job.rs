@@ -1,16 +1,9 @@
 //! Jobs that run once in a period.
 
-use keystead_facade::{Client, Error, JobRun, Result, Tick, arguments};
+use keystead_facade::{Client, JobRun, Result, Tick, arguments};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
-
-impl Answer for JobRun {
-    fn write(&self, reply: &mut Reply<'_>) {
-        reply.object(self.clone());
-    }
-}
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     Ok(Some(match method {
@@ -20,17 +13,10 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             let (retry, tick) = (args.flag()?, args.optional(tick)?);
             client.start_job(name, every, retry, tick).into()
         }
-        "Job.state" => Method::now(args.object::<JobRun>()?.state()),
-        "Job.lost" => args.object::<JobRun>()?.lost(None).into(),
-        "Job.close" => {
+        "JobRun.state" => Method::now(args.object::<JobRun>()?.state()),
+        "JobRun.close" => {
             args.object::<JobRun>()?.close();
             Method::done()
-        }
-        "Job.finish" => {
-            let run: JobRun = args.object()?;
-            let exit_code = i32::try_from(args.long()?);
-            let exit_code = exit_code.map_err(|error| Error::invalid(error.to_string()))?;
-            run.finish(exit_code, args.bytes()?).into()
         }
         _ => return Ok(None),
     }))

@@ -1,20 +1,11 @@
 //! Reads and writes of keys.
 
-use keystead_facade::words::Word as _;
 use keystead_facade::{
-    Client, Compact, Expected, Put, Range, Reservation, Result, Scan, Scanner, Sort, SortBy,
-    arguments,
+    Client, Expected, Put, Range, Reservation, Result, Scan, Scanner, Sort, arguments,
 };
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
-
-impl Answer for Scanner {
-    fn write(&self, reply: &mut Reply<'_>) {
-        reply.object(self.clone());
-    }
-}
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     if method == "Kv.nextPage" {
@@ -24,7 +15,6 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     }
     let client: Client = args.object()?;
     Ok(Some(match method {
-        "Kv.get" => client.get_key(args.one_key()?).into(),
         "Kv.range" => client.range(range(args)?).into(),
         "Kv.scan" => Method::now(client.scan(scan(args)?)),
         "Kv.put" => {
@@ -42,10 +32,6 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
                 None => client.delete(delete).into(),
                 Some(expected) => client.delete_if(delete, expected).into(),
             }
-        }
-        "Kv.compact" => {
-            let (revision, physical) = (args.natural()?, args.flag()?);
-            client.compact(Compact { revision, physical }).into()
         }
         _ => return Ok(None),
     }))
@@ -68,7 +54,7 @@ pub(crate) fn range(args: &mut Arguments<'_>) -> Result<Range> {
 }
 
 fn sort(args: &mut Arguments<'_>) -> Result<Option<Sort>> {
-    let by = args.optional(|args| Ok(SortBy::from_word(args.word()?)?))?;
+    let by = args.optional(Arguments::variant)?;
     Ok(arguments::sort(by, args.flag()?))
 }
 

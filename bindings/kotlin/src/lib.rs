@@ -7,30 +7,26 @@
 //!   coroutines ◄─ one thread ◄─ wait ◄─ replies
 //! ```
 //!
-//! A request names its method, such as `Kv.put`, and each other file here has the methods of one subject. Both sides spell each name
+//! A request names its method, such as `Kv.put`, which is in `forwarded.rs` or in the file of its subject. Both sides spell each name
 //! out, so that the build can compare them (`bindgen/src/names.rs`). `arguments.rs` reads what `Request.kt` writes, and `Reply.kt` reads
 //! what `reply.rs` and `records.rs` write.
 
 mod arguments;
-mod auth;
 mod blocks;
 mod cache;
 mod calls;
 mod check;
 mod client;
-mod cluster;
 mod dispatch;
 mod election;
 mod exports;
 mod forwarded;
+mod guard;
 mod job;
 mod kv;
-mod lease;
-mod lock;
-mod maintenance;
 mod method;
+mod named;
 mod objects;
-mod recipes;
 mod records;
 mod registry;
 mod reply;

@@ -63,6 +63,19 @@ answers! {
     }
 }
 
+/// Answers with the handle of an object, and nothing else.
+macro_rules! handles {
+    ($($object:ident)+) => {
+        $(impl Answer for keystead_facade::$object {
+            fn write(&self, reply: &mut Reply<'_>) {
+                reply.object(self.clone());
+            }
+        })+
+    };
+}
+
+handles!(Cache CacheSubscription JobRun LeaderObserver Resolver Scanner Stm StmRun Update Watcher);
+
 impl Answer for u64 {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.long(self.cast_signed());

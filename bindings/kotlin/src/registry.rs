@@ -1,9 +1,7 @@
 //! Service discovery. Metadata crosses as JSON text.
 
-use keystead_facade::words::Word as _;
 use keystead_facade::{
-    Client, Endpoint, Error, Loss, Pick, Register, Registration, RegistrationState, Resolver,
-    Result, arguments,
+    Client, Endpoint, Error, Register, Registration, RegistrationState, Resolver, Result, arguments,
 };
 
 use crate::arguments::Arguments;
@@ -18,18 +16,12 @@ impl Answer for Registration {
     }
 }
 
-impl Answer for Resolver {
-    fn write(&self, reply: &mut Reply<'_>) {
-        reply.object(self.clone());
-    }
-}
-
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     match method {
         "Registry.register" => {
             let client: Client = args.object()?;
             let register = Register::new(args.name()?, endpoint(args)?);
-            let ttl = arguments::ttl(args.duration()?)?;
+            let ttl = args.ttl()?;
             let register = Register { ttl, ..register };
             Ok(Some(match args.optional(check::read)? {
                 Some(check) => client.register_checked(register, check).into(),
@@ -53,39 +45,27 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             let tags: Vec<_> = endpoint(args)?.tags().map(str::to_owned).collect();
             Ok(Some(Method::now(tags)))
         }
-        "Registry.services" => {
-            let client: Client = args.object()?;
-            Ok(Some(client.services(args.bytes()?).into()))
+        "Registration.state" => Ok(Some(Method::now(args.object::<Registration>()?.state()))),
+        "Registration.failure" => Ok(Some(Method::now(args.object::<Registration>()?.failure()))),
+        "Registration.changed" => {
+            let registration: Registration = args.object()?;
+            Ok(Some(registration.changed(seen(args)?).into()))
         }
-        "Registry.state" | "Registry.failure" | "Registry.changed" | "Registry.withdraw" => {
-            registration_method(method, args)
-        }
-        _ => resolver_method(method, args),
+        _ => Ok(None),
     }
 }
 
-fn registration_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    let registration: Registration = args.object()?;
-    Ok(Some(match method {
-        "Registry.state" => Method::now(registration.state()),
-        "Registry.failure" => Method::now(registration.failure()),
-        "Registry.changed" => registration.changed(seen(args)?).into(),
-        _ => registration.withdraw().into(),
-    }))
-}
-
-fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+pub(crate) fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     let resolver: Resolver = args.object()?;
     Ok(Some(match method {
-        "Registry.endpoints" => Method::now(resolver.endpoints()?),
-        "Registry.pick" => Method::now(resolver.pick(Pick::from_word(args.word()?)?)?),
-        "Registry.reportFailure" => {
+        "Resolver.endpoints" => Method::now(resolver.endpoints()?),
+        "Resolver.pick" => Method::now(resolver.pick(args.variant()?)?),
+        "Resolver.reportFailure" => {
             resolver.report_failure(args.word()?);
             Method::done()
         }
-        "Registry.endpointsChanged" => resolver.changed(args.list(endpoint)?).into(),
-        "Registry.sync" => resolver.sync().into(),
-        "Registry.close" => {
+        "Resolver.changed" => resolver.changed(args.list(endpoint)?).into(),
+        "Resolver.close" => {
             resolver.close();
             Method::done()
         }
@@ -99,13 +79,12 @@ fn endpoint(args: &mut Arguments<'_>) -> Result<Endpoint> {
 
 /// The state that the program has seen, as `records.rs` writes it.
 fn seen(args: &mut Arguments<'_>) -> Result<RegistrationState> {
-    let loss = |args: &mut Arguments<'_>| Ok(Loss::from_word(args.word()?)?);
     match args.word()? {
         "registered" => Ok(RegistrationState::Registered {
             revision: args.long()?,
-            after: args.optional(loss)?,
+            after: args.optional(Arguments::variant)?,
         }),
-        "lost" => Ok(RegistrationState::Lost(loss(args)?)),
+        "lost" => Ok(RegistrationState::Lost(args.variant()?)),
         "failing" => Ok(RegistrationState::Failing),
         "removed" => Ok(RegistrationState::Removed),
         other => Err(Error::invalid(format!("a registration is never {other}"))),

@@ -1,6 +1,6 @@
 //! Sessions.
 
-use keystead_facade::{Client, Result, Session, SessionState, arguments};
+use keystead_facade::{Result, Session, SessionState};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
@@ -15,17 +15,10 @@ impl Answer for Session {
 }
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
-    if method == "Session.open" {
-        let client: Client = args.object()?;
-        let ttl = arguments::ttl(args.duration()?)?;
-        return Ok(Some(client.session(ttl).into()));
-    }
     let session: Session = args.object()?;
     Ok(Some(match method {
         "Session.changed" => session.changed(seen(args)?).into(),
         "Session.remaining" => Method::now(session.remaining()),
-        "Session.put" => session.put(args.one_key()?, args.bytes()?).into(),
-        "Session.close" => session.close().into(),
         _ => return Ok(None),
     }))
 }

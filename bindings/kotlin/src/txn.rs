@@ -1,7 +1,6 @@
 //! Transactions.
 
-use keystead_facade::words::Word as _;
-use keystead_facade::{Client, Compare, Delete, Error, Operand, Relation, Result, Txn, TxnOp};
+use keystead_facade::{Client, Compare, Delete, Error, Operand, Result, Txn, TxnOp};
 
 use crate::arguments::Arguments;
 use crate::kv::{put, range};
@@ -27,7 +26,7 @@ pub(crate) fn txn(args: &mut Arguments<'_>) -> Result<Txn> {
 fn compare(args: &mut Arguments<'_>) -> Result<Compare> {
     Ok(Compare {
         keys: args.keys()?,
-        relation: Relation::from_word(args.word()?)?,
+        relation: args.variant()?,
         operand: match args.word()? {
             "value" => Operand::Value(args.bytes()?),
             "lease" => Operand::Lease(args.natural()?),

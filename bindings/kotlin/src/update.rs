@@ -4,13 +4,6 @@ use keystead_facade::{Change, Client, Result, Update};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
-
-impl Answer for Update {
-    fn write(&self, reply: &mut Reply<'_>) {
-        reply.object(self.clone());
-    }
-}
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     if method == "Update.new" {
@@ -19,7 +12,6 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     }
     let update: Update = args.object()?;
     Ok(Some(match method {
-        "Update.read" => update.read().into(),
         "Update.current" => Method::now(update.current()),
         "Update.write" => {
             let value = args.optional(Arguments::bytes)?;

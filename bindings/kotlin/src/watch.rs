@@ -4,13 +4,6 @@ use keystead_facade::{Client, Error, OnGap, Reservation, Result, Watch, Watcher,
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
-
-impl Answer for Watcher {
-    fn write(&self, reply: &mut Reply<'_>) {
-        reply.object(self.clone());
-    }
-}
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     if method == "Watch.start" {
@@ -20,19 +13,13 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     let watcher: Watcher = args.object()?;
     Ok(Some(match method {
         "Watch.next" => {
-            let next = watcher.next_batch(most(args)?, args.limit()?);
+            let next = watcher.next_batch(args.batch_size()?, args.limit()?);
             next.try_map(|it| it.map(Reservation::batch).transpose())
                 .into()
         }
         "Watch.lag" => Method::now(watcher.lag()),
         _ => return Ok(None),
     }))
-}
-
-/// The size of a batch.
-pub(crate) fn most(args: &mut Arguments<'_>) -> Result<usize> {
-    let most = usize::try_from(args.natural()?).unwrap_or(usize::MAX);
-    Ok(arguments::batch_size(most)?)
 }
 
 fn watch(args: &mut Arguments<'_>) -> Result<Watch> {
@@ -44,7 +31,7 @@ fn watch(args: &mut Arguments<'_>) -> Result<Watch> {
         no_put: args.flag()?,
         no_delete: args.flag()?,
         progress: args.flag()?,
-        buffer_bytes: usize::try_from(args.natural()?).unwrap_or(usize::MAX),
+        buffer_bytes: args.size()?,
         on_gap: on_gap(args)?,
     };
     Ok(arguments::watch(watch)?)

@@ -4,6 +4,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
+use keystead_facade::words::Word;
 use keystead_facade::{Bytes, Expected, KeyRange, Refused, arguments};
 use pyo3::exceptions::{PyOverflowError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
@@ -208,6 +209,21 @@ pub(crate) fn keys(
 /// A single key.
 pub(crate) fn one_key(key: Data) -> PyResult<Bytes> {
     arguments::one_key(key.0).map_err(refused)
+}
+
+/// The name of a lock or another object.
+pub(crate) fn name(name: Data) -> PyResult<Bytes> {
+    arguments::name(name.0).map_err(refused)
+}
+
+/// A duration that may be left out.
+pub(crate) fn length(length: Option<Length>) -> Option<Duration> {
+    length.map(|Length(length)| length)
+}
+
+/// The variant of an enum, by its name.
+pub(crate) fn variant<T: Word>(word: &str) -> PyResult<T> {
+    T::from_word(word).map_err(refused)
 }
 
 /// The condition of a write.

@@ -7,31 +7,16 @@ use pyo3::prelude::*;
 use pyo3::types::PyList;
 
 use crate::answer::answers;
-use crate::args::{self, Data, Length, Natural, count, keys, one_key};
+use crate::args::{Data, count, keys, one_key};
 use crate::call::{Call, convert};
-use crate::client::Client;
 use crate::errors::to_exception;
 use crate::notices::{events, unknown};
+use crate::objects::{Cache, CacheSubscription, Client};
 use crate::records::{KeyValue, kvs};
 use crate::watch::lag;
 
-/// A cache of a key range in memory.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct Cache(facade::Cache);
-
-/// A subscription to the changes of a cache.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct CacheSubscription(facade::CacheSubscription);
-
-impl From<facade::Cache> for Cache {
-    fn from(cache: facade::Cache) -> Cache {
-        Cache(cache)
-    }
-}
-
 #[pymethods]
 impl Client {
-    #[pyo3(signature = (key, end, prefix, from_key, most_bytes))]
     fn cache(
         &self,
         key: Option<Data>,
@@ -59,11 +44,6 @@ impl Cache {
         Ok(found.map(KeyValue::from))
     }
 
-    fn get_linearizable(&self, key: Data) -> PyResult<Call> {
-        Ok(self.0.get_linearizable(one_key(key)?).into())
-    }
-
-    #[pyo3(signature = (key, end, prefix, from_key))]
     fn range(
         &self,
         py: Python<'_>,
@@ -89,14 +69,6 @@ impl Cache {
         Ok(lag(now))
     }
 
-    fn sync(&self) -> Call {
-        self.0.sync().into()
-    }
-
-    fn reach(&self, revision: Natural) -> Call {
-        self.0.reach(revision.0).into()
-    }
-
     fn close(&self) {
         self.0.close();
     }
@@ -110,12 +82,6 @@ impl Cache {
 
 #[pymethods]
 impl CacheSubscription {
-    #[pyo3(signature = (most, timeout))]
-    fn next_batch(&self, most: &Bound<'_, PyAny>, timeout: Option<Length>) -> PyResult<Call> {
-        let timeout = timeout.map(|limit| limit.0);
-        Ok(self.0.next_batch(args::most(most)?, timeout).into())
-    }
-
     fn prefetched(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         convert(py, self.0.prefetched())
     }
@@ -143,5 +109,4 @@ fn cache_notice(py: Python<'_>, notice: CacheNotice) -> PyResult<Py<PyAny>> {
 
 answers! {
     facade::CacheNotice => |py, it| cache_notice(py, it)?;
-    facade::Cache => |_, it| Cache::from(it);
 }

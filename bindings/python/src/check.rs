@@ -9,12 +9,8 @@ use pyo3::types::PyString;
 
 use crate::args::{Data, Length, Ttl, Whole, refused};
 use crate::call::Call;
-use crate::client::Client;
+use crate::objects::{CheckRunner, Client};
 use crate::registry::register;
-
-/// Says when the function of a check is due, and takes its answer.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct CheckRunner(facade::CheckRunner);
 
 #[pymethods]
 impl Client {

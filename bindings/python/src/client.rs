@@ -1,25 +1,14 @@
 //! The client: connecting, views with other options, closing.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use keystead_facade as facade;
 use keystead_facade::{Connect, call_options};
 use pyo3::prelude::*;
 
-use crate::answer::answers;
-use crate::args::{Data, Length, refused};
+use crate::args::{Data, Length, length, refused};
 use crate::call::Call;
-
-/// A client of one cluster.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct Client(pub(crate) facade::Client);
-
-impl From<facade::Client> for Client {
-    fn from(client: facade::Client) -> Client {
-        Client(client)
-    }
-}
+use crate::objects::Client;
 
 #[pymethods]
 impl Client {
@@ -74,18 +63,12 @@ impl Client {
         Ok(facade::Client::open(options, !lazy).into())
     }
 
-    /// Connects now instead of with the first call.
-    fn connect(&self) -> Call {
-        self.0.connect().into()
-    }
-
     /// The same client, limited to the keys that start with a prefix.
     fn namespace(&self, prefix: Data) -> Client {
         Client(self.0.namespace(&prefix.0))
     }
 
     /// The same client with other call options.
-    #[pyo3(signature = (deadline, requires_leader))]
     fn with_options(
         &self,
         deadline: Option<Length>,
@@ -93,11 +76,6 @@ impl Client {
     ) -> PyResult<Client> {
         let options = call_options(self.0.call_options(), length(deadline), requires_leader);
         Ok(Client(self.0.with_options(options.map_err(refused)?)))
-    }
-
-    /// A client of one endpoint only.
-    fn at(&self, endpoint: String) -> Call {
-        self.0.at(endpoint).into()
     }
 
     #[getter]
@@ -120,10 +98,6 @@ impl Client {
     fn closed(&self) -> bool {
         self.0.is_closed()
     }
-
-    fn close(&self) -> Call {
-        self.0.close().into()
-    }
 }
 
 /// The name of the script or module that the interpreter runs, if there is one.
@@ -135,12 +109,4 @@ fn script(py: Python<'_>) -> Option<String> {
         name => name,
     };
     (name != "-c").then(|| name.to_string_lossy().into_owned())
-}
-
-fn length(length: Option<Length>) -> Option<Duration> {
-    length.map(|Length(length)| length)
-}
-
-answers! {
-    facade::Client => |_, it| Client::from(it);
 }

@@ -7,21 +7,10 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::{answers, list, timestamp};
-use crate::args::{Data, Length, refused};
+use crate::args::{Data, Length, name, refused};
 use crate::call::Call;
-use crate::client::Client;
-use crate::lock::name;
+use crate::objects::{Client, JobRun};
 use crate::session::state;
-
-/// A run of a job.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct JobRun(facade::JobRun);
-
-impl From<facade::JobRun> for JobRun {
-    fn from(run: facade::JobRun) -> JobRun {
-        JobRun(run)
-    }
-}
 
 #[pymethods]
 impl Client {
@@ -49,14 +38,6 @@ impl JobRun {
     #[getter]
     fn state(&self) -> (&'static str, Option<&'static str>) {
         state(self.0.state())
-    }
-
-    fn lost(&self) -> Call {
-        self.0.lost(None).into()
-    }
-
-    fn finish(&self, exit_code: i32, output: Data) -> Call {
-        self.0.finish(exit_code, output.0).into()
     }
 }
 
@@ -107,7 +88,6 @@ pub(crate) fn process(process: &Process) -> (&str, &str, u32, f64) {
 }
 
 answers! {
-    facade::JobRun => |_, it| JobRun::from(it);
     Vec<facade::LockQueue> => |py, it| locks(py, &it)?;
     Vec<facade::JobStatus> => |py, it| jobs(py, &it)?;
 }

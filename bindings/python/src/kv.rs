@@ -1,23 +1,16 @@
 //! Reads and writes of keys.
 
 use keystead_facade::words::Word as _;
-use keystead_facade::{Compact, KeyRange, Put, Range, Scan, Sort, SortBy, arguments};
+use keystead_facade::{KeyRange, Put, Range, Scan, Sort, SortBy, arguments};
 use pyo3::prelude::*;
 
-use crate::args::{Data, LeaseId, Natural, condition, keys, one_key, refused};
+use crate::args::{Data, LeaseId, Natural, condition, keys, refused};
 use crate::call::Call;
-use crate::client::Client;
-use crate::watch::Scanner;
+use crate::objects::{Client, Scanner};
 
 #[pymethods]
 impl Client {
-    fn get(&self, key: Data) -> PyResult<Call> {
-        Ok(self.0.get_key(one_key(key)?).into())
-    }
-
     /// Takes the arguments of `range_of`.
-    #[pyo3(signature = (key, end, prefix, from_key, limit, revision, sort_by, descending, serializable, keys_only, count_only,
-        min_mod_revision, max_mod_revision, min_create_revision, max_create_revision))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -56,7 +49,6 @@ impl Client {
         Ok(self.0.range(range).into())
     }
 
-    #[pyo3(signature = (key, end, prefix, from_key, revision, page, keys_only, serializable))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -79,10 +71,9 @@ impl Client {
             keys_only,
             serializable,
         };
-        Ok(self.0.scan(scan).into())
+        Ok(Scanner(self.0.scan(scan)))
     }
 
-    #[pyo3(signature = (key, value, lease, prev_kv, ignore_value, ignore_lease, if_mod_revision, if_value, if_missing, if_present))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -109,7 +100,6 @@ impl Client {
         )
     }
 
-    #[pyo3(signature = (key, end, prefix, from_key, prev_kv, if_mod_revision, if_value))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -131,14 +121,6 @@ impl Client {
             None => self.0.delete(delete).into(),
             Some(expected) => self.0.delete_if(delete, expected).into(),
         })
-    }
-
-    fn compact(&self, revision: Natural, physical: bool) -> Call {
-        let compact = Compact {
-            revision: revision.0,
-            physical,
-        };
-        self.0.compact(compact).into()
     }
 }
 

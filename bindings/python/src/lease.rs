@@ -1,25 +1,11 @@
-//! Leases that the client does not keep alive by itself.
+//! Converts granted leases and their remaining times.
 
 use keystead_facade as facade;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
 use crate::answer::answers;
-use crate::args::{LeaseId, Ttl};
-use crate::call::Call;
-use crate::client::Client;
 use crate::records::byte_strings;
-
-#[pymethods]
-impl Client {
-    fn grant(&self, ttl: Ttl) -> Call {
-        self.0.grant(ttl.0).into()
-    }
-
-    fn time_to_live(&self, lease: LeaseId, keys: bool) -> Call {
-        self.0.time_to_live(lease.0, keys).into()
-    }
-}
 
 answers! {
     facade::Granted => |_, it| (it.lease, it.ttl.as_secs_f64());

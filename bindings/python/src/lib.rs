@@ -16,15 +16,16 @@ mod election;
 mod errors;
 mod exit;
 mod forwarded;
+mod guard;
 mod job;
 mod kv;
 mod lease;
-mod lock;
 mod logs;
 mod loops;
 mod maintenance;
+mod named;
 mod notices;
-mod recipes;
+mod objects;
 mod records;
 mod registry;
 mod rescued;
@@ -44,43 +45,25 @@ mod _native {
     use super::*;
 
     #[pymodule_export]
-    use super::cache::{Cache, CacheSubscription};
-    #[pymodule_export]
     use super::call::Call;
-    #[pymodule_export]
-    use super::check::CheckRunner;
-    #[pymodule_export]
-    use super::client::Client;
-    #[pymodule_export]
-    use super::election::{Election, LeaderObserver};
-    #[pymodule_export]
-    use super::job::JobRun;
-    #[pymodule_export]
-    use super::lock::{Guard, Lock};
     #[pymodule_export]
     use super::loops::Loop;
     #[pymodule_export]
     use super::notices::{Diff, Disconnected, Event, Events, Progress, Reset, Resumed};
     #[pymodule_export]
-    use super::recipes::{Barrier, Queue, RwLock, Semaphore};
+    use super::objects::{
+        Barrier, Cache, CacheSubscription, CheckRunner, Client, Election, Guard, JobRun,
+        LeaderObserver, Lock, Queue, Registration, Resolver, RwLock, Scanner, Semaphore, Session,
+        Stm, StmRun, Update, Watcher,
+    };
     #[pymodule_export]
     use super::records::{DeleteResult, Header, KeyValue, PutResult, RangeResult, TxnResult};
-    #[pymodule_export]
-    use super::registry::{Registration, Resolver};
     #[pymodule_export]
     use super::rescued::Rescued;
     #[pymodule_export]
     use super::server::Launcher;
     #[pymodule_export]
-    use super::session::Session;
-    #[pymodule_export]
-    use super::stm::{Stm, StmRun};
-    #[pymodule_export]
     use super::txn::{Compare, Op};
-    #[pymodule_export]
-    use super::update::Update;
-    #[pymodule_export]
-    use super::watch::{Scanner, Watcher};
 
     /// Sets the number of I/O threads. Returns false if the runtime is already running.
     #[pyfunction]

@@ -1,35 +1,13 @@
-//! Maintenance of a member: status, defragmentation, alarms, snapshots.
-
-use std::path::PathBuf;
+//! Converts a member's status, hash, alarms and snapshots.
 
 use keystead_facade as facade;
 use keystead_facade::words::Word as _;
-use keystead_facade::{Alarm, AlarmKind};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::{answers, list};
-use crate::args::{MemberId, refused};
-use crate::call::Call;
-use crate::client::Client;
 use crate::records::Header;
-
-#[pymethods]
-impl Client {
-    fn disarm(&self, member_id: MemberId, kind: &str) -> PyResult<Call> {
-        let kind = AlarmKind::from_word(kind).map_err(refused)?;
-        let alarm = Alarm {
-            member_id: member_id.0,
-            kind,
-        };
-        Ok(self.0.disarm(alarm).into())
-    }
-
-    fn save_snapshot(&self, path: PathBuf) -> Call {
-        self.0.save_snapshot(path).into()
-    }
-}
 
 fn status(py: Python<'_>, status: facade::Status) -> PyResult<Py<PyAny>> {
     let sizes = (

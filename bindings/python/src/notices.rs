@@ -38,7 +38,6 @@ impl From<facade::Event> for Event {
 #[pymethods]
 impl Event {
     #[new]
-    #[pyo3(signature = (kind, kv, prev_kv))]
     fn make(
         kind: &str,
         kv: &Bound<'_, KeyValue>,

@@ -151,7 +151,6 @@ impl From<facade::KeyValue> for KeyValue {
 #[pymethods]
 impl KeyValue {
     #[new]
-    #[pyo3(signature = (key, value, create_revision, mod_revision, version, lease))]
     fn make(
         key: Data,
         value: Data,

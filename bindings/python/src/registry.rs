@@ -5,8 +5,7 @@ use std::sync::Arc;
 use keystead_facade as facade;
 use keystead_facade::words::{self, Word as _};
 use keystead_facade::{
-    CheckFailure, Endpoint, Loss, Pick, Register, RegistrationState, RegistryEntry, Service,
-    arguments,
+    CheckFailure, Endpoint, Loss, Register, RegistrationState, RegistryEntry, Service, arguments,
 };
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyValueError;
@@ -14,36 +13,14 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::{answers, list, timestamp};
-use crate::args::{Data, Length, Ttl, refused};
+use crate::args::{Data, Length, Ttl, name, refused, variant};
 use crate::call::Call;
-use crate::client::Client;
 use crate::errors::to_exception;
 use crate::job::process;
-use crate::lock::name;
-
-/// A registered endpoint.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct Registration(facade::Registration);
-
-/// The current endpoints of a service.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct Resolver(facade::Resolver);
-
-impl From<facade::Registration> for Registration {
-    fn from(registration: facade::Registration) -> Registration {
-        Registration(registration)
-    }
-}
-
-impl From<facade::Resolver> for Resolver {
-    fn from(resolver: facade::Resolver) -> Resolver {
-        Resolver(resolver)
-    }
-}
+use crate::objects::{Client, Registration, Resolver};
 
 #[pymethods]
 impl Client {
-    #[pyo3(signature = (service, address, metadata, tags, ttl))]
     fn register(
         &self,
         service: Data,
@@ -58,7 +35,6 @@ impl Client {
             .into())
     }
 
-    #[pyo3(signature = (service, exact, zone, avoid_for, tags))]
     fn resolve(
         &self,
         service: Data,
@@ -70,10 +46,6 @@ impl Client {
         let resolve = arguments::resolve(service.0, exact, zone, avoid_for.map(|time| time.0));
         let tags = arguments::tags(tags).map_err(refused)?;
         Ok(self.0.resolve_with(resolve.map_err(refused)?, tags).into())
-    }
-
-    fn services(&self, prefix: Data) -> Call {
-        self.0.services(prefix.0).into()
     }
 }
 
@@ -110,14 +82,6 @@ impl Registration {
     fn changed(&self, seen: SeenState) -> PyResult<Call> {
         Ok(self.0.changed(seen_state(seen)?).into())
     }
-
-    fn withdraw(&self) -> Call {
-        self.0.withdraw().into()
-    }
-
-    fn drain(&self, wait: Length) -> Call {
-        self.0.drain(wait.0).into()
-    }
 }
 
 /// A state in the form that [`registration_state`] returns.
@@ -137,7 +101,7 @@ impl Resolver {
     }
 
     fn pick(&self, py: Python<'_>, how: &str) -> PyResult<Option<(String, String)>> {
-        let how = Pick::from_word(how).map_err(refused)?;
+        let how = variant(how)?;
         let found = self.0.pick(how).map_err(|error| to_exception(py, error))?;
         Ok(found.map(|endpoint| (endpoint.address, endpoint.metadata.to_string())))
     }
@@ -149,10 +113,6 @@ impl Resolver {
     fn changed(&self, seen: Found) -> PyResult<Call> {
         let seen: PyResult<Vec<Endpoint>> = seen.into_iter().map(endpoint).collect();
         Ok(self.0.changed(seen?).into())
-    }
-
-    fn sync(&self) -> Call {
-        self.0.sync().into()
     }
 
     fn close(&self) {
@@ -227,8 +187,6 @@ fn services(py: Python<'_>, services: &[Service]) -> PyResult<Py<PyAny>> {
 
 answers! {
     Vec<facade::Service> => |py, it| services(py, &it)?;
-    facade::Registration => |_, it| Registration::from(it);
-    facade::Resolver => |_, it| Resolver::from(it);
     facade::RegistrationState => |_, it| registration_state(it);
     Arc<[facade::Endpoint]> => |_, it| endpoints(&it);
 }

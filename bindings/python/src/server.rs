@@ -17,7 +17,6 @@ pub(crate) struct Launcher(facade::Server);
 #[pymethods]
 impl Launcher {
     #[new]
-    #[pyo3(signature = (directory, binary, packaged, arguments, environment, start_timeout))]
     fn new(
         directory: Option<PathBuf>,
         binary: Option<PathBuf>,

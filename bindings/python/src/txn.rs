@@ -1,15 +1,14 @@
 //! Transactions: compares and operations.
 
 use keystead_facade as facade;
-use keystead_facade::words::Word as _;
-use keystead_facade::{Delete, Operand, Relation, Txn};
+use keystead_facade::{Delete, Operand, Txn};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 
-use crate::args::{Data, LeaseId, Natural, keys, refused};
+use crate::args::{Data, LeaseId, Natural, keys, variant};
 use crate::call::Call;
-use crate::client::Client;
 use crate::kv::{put, read};
+use crate::objects::Client;
 
 /// One compare of a transaction.
 #[pyclass(frozen, module = "keystead", from_py_object)]
@@ -37,7 +36,7 @@ impl Compare {
             "mod_revision" => Operand::ModRevision(number()?),
             other => return Err(PyTypeError::new_err(format!("a key has no field {other}"))),
         };
-        let relation = Relation::from_word(relation).map_err(refused)?;
+        let relation = variant(relation)?;
         Ok(Compare(facade::Compare {
             keys: keys(key, end, prefix, None)?,
             relation,
@@ -60,7 +59,6 @@ pub(crate) struct Op(pub(crate) facade::TxnOp);
 #[pymethods]
 impl Op {
     #[staticmethod]
-    #[pyo3(signature = (key, value, lease, prev_kv, ignore_value, ignore_lease))]
     fn put(
         key: Data,
         value: Option<Data>,
@@ -74,7 +72,6 @@ impl Op {
     }
 
     #[staticmethod]
-    #[pyo3(signature = (key, end, prefix, from_key, limit, sort_by, descending, keys_only, count_only))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -96,7 +93,6 @@ impl Op {
     }
 
     #[staticmethod]
-    #[pyo3(signature = (key, end, prefix, from_key, prev_kv))]
     fn delete(
         key: Option<Data>,
         end: Option<Data>,

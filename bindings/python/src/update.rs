@@ -1,17 +1,12 @@
 //! Read-modify-write of one key; Python computes the new value.
 
-use keystead_facade as facade;
 use keystead_facade::Change;
 use pyo3::prelude::*;
 
 use crate::args::{Data, LeaseId, one_key};
 use crate::call::Call;
-use crate::client::Client;
+use crate::objects::{Client, Update};
 use crate::records::KeyValue;
-
-/// A read-modify-write of one key.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct Update(facade::Update);
 
 #[pymethods]
 impl Client {
@@ -22,12 +17,7 @@ impl Client {
 
 #[pymethods]
 impl Update {
-    fn read(&self) -> Call {
-        self.0.read().into()
-    }
-
     /// Writes a value, or deletes the key if `value` is None. `lease` attaches the key to a lease.
-    #[pyo3(signature = (value, lease))]
     fn write(&self, value: Option<Data>, lease: Option<LeaseId>) -> Call {
         let change = match (value, lease) {
             (None, _) => Change::Delete,

@@ -5,25 +5,12 @@ use keystead_facade::{OnGap, Watch, arguments};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
-use crate::answer::answers;
-use crate::args::{self, Data, Length, Natural, count, keys, refused};
+use crate::args::{Data, Natural, count, keys, refused};
 use crate::call::{Call, convert};
-use crate::client::Client;
-
-/// A running watch.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct Watcher(facade::Watcher);
-
-impl From<facade::Watcher> for Watcher {
-    fn from(watcher: facade::Watcher) -> Watcher {
-        Watcher(watcher)
-    }
-}
+use crate::objects::{Client, Watcher};
 
 #[pymethods]
 impl Client {
-    #[pyo3(signature = (key, end, prefix, from_key, start_revision, state_first, prev_kv, no_put, no_delete, progress, buffer_bytes,
-        on_gap, most_keys))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -73,12 +60,6 @@ impl Client {
 
 #[pymethods]
 impl Watcher {
-    #[pyo3(signature = (most, timeout))]
-    fn next_batch(&self, most: &Bound<'_, PyAny>, timeout: Option<Length>) -> PyResult<Call> {
-        let timeout = timeout.map(|limit| limit.0);
-        Ok(self.0.next_batch(args::most(most)?, timeout).into())
-    }
-
     fn prefetched(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         convert(py, self.0.prefetched())
     }
@@ -96,25 +77,4 @@ impl Watcher {
 pub(crate) fn lag(lag: facade::Lag) -> (i64, f64, usize, bool) {
     let staleness = lag.staleness.as_secs_f64();
     (lag.revision, staleness, lag.buffered_bytes, lag.connected)
-}
-
-/// A running scan.
-#[pyclass(frozen, module = "keystead._native")]
-pub(crate) struct Scanner(facade::Scanner);
-
-impl From<facade::Scanner> for Scanner {
-    fn from(scanner: facade::Scanner) -> Scanner {
-        Scanner(scanner)
-    }
-}
-
-#[pymethods]
-impl Scanner {
-    fn next_batch(&self) -> Call {
-        self.0.next_batch().into()
-    }
-}
-
-answers! {
-    facade::Watcher => |_, it| Watcher::from(it);
 }

@@ -28,21 +28,6 @@ static inline bool ks_succeeds(ks_call *call, int64_t wait_ms, ks_error **error)
 }
 
 KS_MUST_USE
-static inline ks_header *ks_wait_user_add(ks_client *client, const char *name, const char *password, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_user_add(client, name, password), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_role_grant(ks_client *client, const char *name, int access, ks_keys keys, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_role_grant(client, name, access, keys), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_header *ks_wait_role_revoke(ks_client *client, const char *name, ks_keys keys, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_role_revoke(client, name, keys), wait_ms, error));
-}
-
-KS_MUST_USE
 static inline ks_header *ks_wait_auth_enable(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_auth_enable(client), wait_ms, error));
 }
@@ -55,6 +40,11 @@ static inline ks_header *ks_wait_auth_disable(ks_client *client, int64_t wait_ms
 KS_MUST_USE
 static inline ks_auth_state *ks_wait_auth_status(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_auth_state, ks_wait(ks_auth_status(client), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_user_add(ks_client *client, const char *name, const char *password, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_user_add(client, name, password), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -105,6 +95,16 @@ static inline ks_permissions *ks_wait_role_permissions(ks_client *client, const 
 KS_MUST_USE
 static inline ks_texts *ks_wait_role_list(ks_client *client, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_texts, ks_wait(ks_role_list(client), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_role_grant(ks_client *client, const char *role, int access, ks_keys keys, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_role_grant(client, role, access, keys), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_header *ks_wait_role_revoke(ks_client *client, const char *role, ks_keys keys, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_role_revoke(client, role, keys), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -175,8 +175,8 @@ static inline ks_guard *ks_wait_campaign(ks_client *client, ks_bytes name, ks_by
   return KS_CAST(ks_guard, ks_wait(ks_campaign(client, name, value, options), wait_ms, error));
 }
 
-static inline bool ks_wait_proclaim(ks_guard *leadership, ks_bytes value, int64_t wait_ms, ks_error **error) {
-  return ks_succeeds(ks_proclaim(leadership, value), wait_ms, error);
+static inline bool ks_wait_proclaim(ks_guard *guard, ks_bytes value, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_proclaim(guard, value), wait_ms, error);
 }
 
 KS_MUST_USE
@@ -214,18 +214,8 @@ static inline ks_jobs *ks_wait_job_list(ks_client *client, ks_bytes prefix, int6
 }
 
 KS_MUST_USE
-static inline ks_kv *ks_wait_get(ks_client *client, ks_bytes key, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_kv, ks_wait(ks_get(client, key), wait_ms, error));
-}
-
-KS_MUST_USE
 static inline ks_range_result *ks_wait_range(ks_client *client, ks_keys keys, const ks_range_options *options, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_range_result, ks_wait(ks_range(client, keys, options), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_kvs *ks_wait_scan_next(ks_scanner *scanner, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_kvs, ks_wait(ks_scan_next(scanner), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -249,8 +239,18 @@ static inline ks_delete_result *ks_wait_delete_if(ks_client *client, ks_keys key
 }
 
 KS_MUST_USE
+static inline ks_kv *ks_wait_get(ks_client *client, ks_bytes key, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_kv, ks_wait(ks_get(client, key), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_header *ks_wait_compact(ks_client *client, int64_t revision, bool physical, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_compact(client, revision, physical), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_kvs *ks_wait_scan_next(ks_scanner *scanner, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_kvs, ks_wait(ks_scan_next(scanner), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -318,15 +318,6 @@ static inline ks_guard *ks_wait_try_acquire(ks_client *client, ks_bytes name, in
   return KS_CAST(ks_guard, ks_wait(ks_try_acquire(client, name, permits, options), wait_ms, error));
 }
 
-static inline bool ks_wait_unlock(ks_guard *guard, int64_t wait_ms, ks_error **error) {
-  return ks_succeeds(ks_unlock(guard), wait_ms, error);
-}
-
-KS_MUST_USE
-static inline int64_t *ks_wait_guard_lost(ks_guard *guard, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(int64_t, ks_wait(ks_guard_lost(guard), wait_ms, error));
-}
-
 KS_MUST_USE
 static inline ks_put_result *ks_wait_guard_put(ks_guard *guard, ks_bytes key, ks_bytes value, const ks_put_options *options, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_put_result, ks_wait(ks_guard_put(guard, key, value, options), wait_ms, error));
@@ -337,19 +328,18 @@ static inline ks_txn_result *ks_wait_guard_txn(ks_guard *guard, const ks_txn *tx
   return KS_CAST(ks_txn_result, ks_wait(ks_guard_txn(guard, txn), wait_ms, error));
 }
 
+static inline bool ks_wait_unlock(ks_guard *guard, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_unlock(guard), wait_ms, error);
+}
+
+KS_MUST_USE
+static inline int64_t *ks_wait_guard_lost(ks_guard *guard, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(int64_t, ks_wait(ks_guard_lost(guard), wait_ms, error));
+}
+
 KS_MUST_USE
 static inline ks_locks *ks_wait_lock_list(ks_client *client, ks_bytes prefix, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_locks, ks_wait(ks_lock_list(client, prefix), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_alarm_list *ks_wait_disarm(ks_client *client, uint64_t member_id, int kind, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_alarm_list, ks_wait(ks_disarm(client, member_id, kind), wait_ms, error));
-}
-
-KS_MUST_USE
-static inline ks_snapshot *ks_wait_save_snapshot(ks_client *client, const char *file, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_snapshot, ks_wait(ks_save_snapshot(client, file), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -373,8 +363,27 @@ static inline ks_alarm_list *ks_wait_alarms(ks_client *client, int64_t wait_ms, 
 }
 
 KS_MUST_USE
+static inline ks_alarm_list *ks_wait_disarm(ks_client *client, uint64_t member_id, int kind, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_alarm_list, ks_wait(ks_disarm(client, member_id, kind), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_header *ks_wait_move_leader(ks_client *client, uint64_t target, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_header, ks_wait(ks_move_leader(client, target), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_snapshot *ks_wait_save_snapshot(ks_client *client, const char *path, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_snapshot, ks_wait(ks_save_snapshot(client, path), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_bytes *ks_wait_dequeue(ks_client *client, ks_bytes name, int64_t timeout_ms, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_bytes, ks_wait(ks_dequeue(client, name, timeout_ms), wait_ms, error));
+}
+
+static inline bool ks_wait_enqueue(ks_client *client, ks_bytes name, ks_bytes item, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_enqueue(client, name, item), wait_ms, error);
 }
 
 KS_MUST_USE
@@ -389,15 +398,6 @@ static inline int64_t *ks_wait_barrier_release(ks_client *client, ks_bytes name,
 
 static inline bool ks_wait_barrier_wait(ks_client *client, ks_bytes name, int64_t wait_ms, ks_error **error) {
   return ks_succeeds(ks_barrier_wait(client, name), wait_ms, error);
-}
-
-static inline bool ks_wait_enqueue(ks_client *client, ks_bytes name, ks_bytes item, int64_t wait_ms, ks_error **error) {
-  return ks_succeeds(ks_enqueue(client, name, item), wait_ms, error);
-}
-
-KS_MUST_USE
-static inline ks_bytes *ks_wait_dequeue(ks_client *client, ks_bytes name, int64_t timeout_ms, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_bytes, ks_wait(ks_dequeue(client, name, timeout_ms), wait_ms, error));
 }
 
 KS_MUST_USE
@@ -498,13 +498,13 @@ static inline ks_txn_result *ks_wait_txn_run(ks_client *client, const ks_txn *tx
 }
 
 KS_MUST_USE
-static inline ks_kv *ks_wait_update_read(ks_update *update, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_kv, ks_wait(ks_update_read(update), wait_ms, error));
+static inline ks_header *ks_wait_update_write(ks_update *update, ks_bytes value, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_header, ks_wait(ks_update_write(update, value), wait_ms, error));
 }
 
 KS_MUST_USE
-static inline ks_header *ks_wait_update_write(ks_update *update, ks_bytes value, int64_t wait_ms, ks_error **error) {
-  return KS_CAST(ks_header, ks_wait(ks_update_write(update, value), wait_ms, error));
+static inline ks_kv *ks_wait_update_read(ks_update *update, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_kv, ks_wait(ks_update_read(update), wait_ms, error));
 }
 
 KS_MUST_USE

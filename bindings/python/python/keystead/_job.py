@@ -227,7 +227,7 @@ class AsyncJob(JobVerbs, OnLoop):
         try:
             self._blocks.begin(site, run)
             if run._native is not None:
-                run._body = CancelledOnLoss(run._native.lost(), lambda: run._native is None)
+                run._body = CancelledOnLoss(run._native.lost(None), lambda: run._native is None)
         except BaseException as error:
             self._discard(site, run, error)
             raise

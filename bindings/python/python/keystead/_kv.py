@@ -23,7 +23,7 @@ class KvVerbs:
         >>> (await client.get("greeting")).value
         b'hello'
         """
-        return self._run(self._native.get(key))
+        return self._run(self._native.get_key(key))
 
     def range(
         self,

@@ -7,57 +7,57 @@ import io.keystead.internal.done
 /** Users, roles and permissions. */
 public class Auth internal constructor(private val client: Client) {
     /** Turns authentication on. Needs a user `root` with the role `root`. */
-    public suspend fun enable(): Unit = client.request("Auth.enable").done()
+    public suspend fun enable(): Unit = client.request("Client.enableAuth").done()
 
     /** Turns authentication off. */
-    public suspend fun disable(): Unit = client.request("Auth.disable").done()
+    public suspend fun disable(): Unit = client.request("Client.disableAuth").done()
 
     /** Reads whether authentication is on. */
-    public suspend fun status(): AuthStatus = client.request("Auth.status").await { AuthStatus(flag(), long()) }
+    public suspend fun status(): AuthStatus = client.request("Client.authStatus").await { AuthStatus(flag(), long()) }
 
     /** Adds a user. Without a password, the user can log in only with a TLS certificate. */
     public suspend fun addUser(name: String, password: String? = null): Unit =
-        client.request("Auth.addUser").text(name).optional(password) { text(it) }.done()
+        client.request("Client.addUser").text(name).optional(password) { text(it) }.done()
 
     /** Deletes a user. */
-    public suspend fun deleteUser(name: String): Unit = client.request("Auth.deleteUser").text(name).done()
+    public suspend fun deleteUser(name: String): Unit = client.request("Client.deleteUser").text(name).done()
 
     /** Reads the roles of a user. */
-    public suspend fun user(name: String): List<String> = client.request("Auth.user").text(name).await { list { text() } }
+    public suspend fun user(name: String): List<String> = client.request("Client.user").text(name).await { list { text() } }
 
     /** Lists all users. */
-    public suspend fun users(): List<String> = client.request("Auth.users").await { list { text() } }
+    public suspend fun users(): List<String> = client.request("Client.users").await { list { text() } }
 
     /** Changes the password of a user. */
     public suspend fun changePassword(name: String, password: String): Unit =
-        client.request("Auth.changePassword").text(name).text(password).done()
+        client.request("Client.changePassword").text(name).text(password).done()
 
     /** Gives a role to a user. */
-    public suspend fun grantRole(user: String, role: String): Unit = client.request("Auth.grantRole").text(user).text(role).done()
+    public suspend fun grantRole(user: String, role: String): Unit = client.request("Client.grantRole").text(user).text(role).done()
 
     /** Takes a role from a user. */
-    public suspend fun revokeRole(user: String, role: String): Unit = client.request("Auth.revokeRole").text(user).text(role).done()
+    public suspend fun revokeRole(user: String, role: String): Unit = client.request("Client.revokeRole").text(user).text(role).done()
 
     /** Adds a role without permissions. */
-    public suspend fun addRole(name: String): Unit = client.request("Auth.addRole").text(name).done()
+    public suspend fun addRole(name: String): Unit = client.request("Client.addRole").text(name).done()
 
     /** Deletes a role. */
-    public suspend fun deleteRole(name: String): Unit = client.request("Auth.deleteRole").text(name).done()
+    public suspend fun deleteRole(name: String): Unit = client.request("Client.deleteRole").text(name).done()
 
     /** Reads the permissions of a role. */
     public suspend fun role(name: String): List<Permission> =
-        client.request("Auth.role").text(name).await { list { Permission.read(this) } }
+        client.request("Client.role").text(name).await { list { Permission.read(this) } }
 
     /** Lists all roles. */
-    public suspend fun roles(): List<String> = client.request("Auth.roles").await { list { text() } }
+    public suspend fun roles(): List<String> = client.request("Client.roles").await { list { text() } }
 
     /** Permits a role to use keys. */
     public suspend fun grantPermission(role: String, access: Access, keys: Keys): Unit =
-        client.request("Auth.grantPermission").text(role).text(access.word).keys(keys).done()
+        client.request("Client.grantPermission").text(role).text(access.word).keys(keys).done()
 
     /** Takes the permission for exactly these keys from a role. */
     public suspend fun revokePermission(role: String, keys: Keys): Unit =
-        client.request("Auth.revokePermission").text(role).keys(keys).done()
+        client.request("Client.revokePermission").text(role).keys(keys).done()
 }
 
 /** Whether authentication is on. [revision] counts the changes to users and roles. */

@@ -52,7 +52,7 @@ public class Client private constructor(
     private constructor(opened: Pair<Connection, Reply>, prefix: String) : this(opened.second, opened.first, prefix)
 
     /** Reads a key. Null if it does not exist. */
-    public suspend fun get(key: Bytes): KeyValue? = request("Kv.get").bytes(key).await { optional { KeyValue.read(this) } }
+    public suspend fun get(key: Bytes): KeyValue? = request("Client.getKey").bytes(key).await { optional { KeyValue.read(this) } }
 
     /** Reads a key. Null if it does not exist. */
     public suspend fun get(key: String): KeyValue? = get(Bytes(key))
@@ -157,7 +157,7 @@ public class Client private constructor(
 
     /** Removes the history before a revision. With [physical], returns when the space is free. */
     public suspend fun compact(revision: Revision, physical: Boolean = false): Header =
-        request("Kv.compact").revision(revision).flag(physical).await { Header.read(this) }
+        request("Client.compact").revision(revision).flag(physical).await { Header.read(this) }
 
     /** Watches keys. The watch has started when this returns. */
     public suspend fun openWatch(keys: Keys, options: WatchOptions.() -> Unit = {}): Watch =
@@ -178,14 +178,14 @@ public class Client private constructor(
     /** Grants a lease and keeps it alive until the session is closed. */
     public suspend fun session(ttl: Duration = 10.seconds): Session {
         val leak = connection.leak("a session", "It ends now, or with the last lock that it holds, and its keys are deleted.")
-        return request("Session.open").duration(ttl).await { Session(this, leak) }
+        return request("Client.session").duration(ttl).await { Session(this, leak) }
     }
 
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
-    public suspend fun lease(ttl: Duration): Lease = request("Lease.grant").duration(ttl).await { Lease(this@Client, this) }
+    public suspend fun lease(ttl: Duration): Lease = request("Client.grant").duration(ttl).await { Lease(this@Client, this) }
 
     /** Revokes a lease and deletes the keys that are attached to it. */
-    public suspend fun revoke(lease: LeaseId): Header = request("Lease.revoke").long(lease.id).await { Header.read(this) }
+    public suspend fun revoke(lease: LeaseId): Header = request("Client.revoke").long(lease.id).await { Header.read(this) }
 
     /** Lists all leases. */
     public suspend fun leases(): List<LeaseId> = request("Client.leases").await { list { lease() } }
@@ -262,7 +262,7 @@ public class Client private constructor(
 
     /** Lists the services whose names begin with [prefix], with their healthy and their failing endpoints. */
     public suspend fun services(prefix: String = ""): List<ServiceStatus> =
-        request("Registry.services").text(prefix).await { list { ServiceStatus.read(this) } }
+        request("Client.services").text(prefix).await { list { ServiceStatus.read(this) } }
 
     /** Status, defragmentation, alarms and snapshots. */
     public val maintenance: Maintenance get() = Maintenance(this)

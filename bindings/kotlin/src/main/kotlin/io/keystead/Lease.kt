@@ -15,14 +15,14 @@ public class Lease internal constructor(private val client: Client, reply: Reply
     public val ttl: Duration = reply.duration()
 
     /** Renews the lease once, and returns its new TTL. */
-    public suspend fun keepAlive(): Duration = request("Lease.keepAlive").await { duration() }
+    public suspend fun keepAlive(): Duration = request("Client.keepAliveOnce").await { duration() }
 
     /** Reads how long the lease lasts and, with [keys], which keys are attached to it. */
     public suspend fun timeToLive(keys: Boolean = false): TimeToLive =
-        request("Lease.timeToLive").flag(keys).await { TimeToLive.read(this) }
+        request("Client.timeToLive").flag(keys).await { TimeToLive.read(this) }
 
     /** Revokes the lease and deletes the keys that are attached to it. */
-    public suspend fun revoke(): Unit = request("Lease.revoke").done()
+    public suspend fun revoke(): Unit = request("Client.revoke").done()
 
     private fun request(method: String) = client.request(method).long(id.id)
 }

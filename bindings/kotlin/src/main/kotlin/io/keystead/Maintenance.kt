@@ -7,28 +7,28 @@ import java.nio.file.Path
 /** Maintenance of the member that the client is connected to. [Client.at] chooses one. */
 public class Maintenance internal constructor(private val client: Client) {
     /** Reads the member's status. */
-    public suspend fun status(): Status = client.request("Maintenance.status").await { Status.read(this) }
+    public suspend fun status(): Status = client.request("Client.status").await { Status.read(this) }
 
     /** Returns unused disk space to the file system. */
-    public suspend fun defragment(): Header = client.request("Maintenance.defragment").await { Header.read(this) }
+    public suspend fun defragment(): Header = client.request("Client.defragment").await { Header.read(this) }
 
     /** Computes the hash of the stored keys up to a revision, by default the newest. */
     public suspend fun hash(revision: Revision? = null): Hash =
-        client.request("Maintenance.hash").revision(revision).await { Hash(long(), revision(), revision()) }
+        client.request("Client.hash").revision(revision).await { Hash(long(), revision(), revision()) }
 
     /** Lists the active alarms. */
-    public suspend fun alarms(): List<Alarm> = client.request("Maintenance.alarms").await { list { Alarm.read(this) } }
+    public suspend fun alarms(): List<Alarm> = client.request("Client.alarms").await { list { Alarm.read(this) } }
 
     /** Clears an alarm, and returns the cleared ones. */
     public suspend fun disarm(alarm: Alarm): List<Alarm> =
-        client.request("Maintenance.disarm").long(alarm.memberId).text(alarm.kind.name.lowercase()).await { list { Alarm.read(this) } }
+        client.request("Client.disarm").long(alarm.memberId).text(alarm.kind.name.lowercase()).await { list { Alarm.read(this) } }
 
     /** Makes another member the leader. */
-    public suspend fun moveLeader(target: Long): Header = client.request("Maintenance.moveLeader").long(target).await { Header.read(this) }
+    public suspend fun moveLeader(target: Long): Header = client.request("Client.moveLeader").long(target).await { Header.read(this) }
 
     /** Saves a snapshot of the member to a file, which `etcdutl snapshot restore` reads. */
     public suspend fun saveSnapshot(path: Path): SavedSnapshot =
-        client.request("Maintenance.saveSnapshot").text(path.toString()).await { SavedSnapshot(long(), text()) }
+        client.request("Client.saveSnapshot").text(path.toString()).await { SavedSnapshot(long(), text()) }
 }
 
 /** The status of a member. */

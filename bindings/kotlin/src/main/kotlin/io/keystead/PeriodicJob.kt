@@ -79,23 +79,23 @@ public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : 
 
     /** Whether this process still has the run to itself, judged by the local clock. */
     public val held: Boolean
-        get() = !handle.isClosed && Request("Job.state").long(handle.number).now { SessionState.read(this) } !is SessionState.Lost
+        get() = !handle.isClosed && Request("JobRun.state").long(handle.number).now { SessionState.read(this) } !is SessionState.Lost
 
     /** Waits until the run is lost or has ended, and returns why. After a loss another process may start the job, so stop its work. */
     public suspend fun lost(): Loss =
-        if (handle.isClosed) Loss.REVOKED else Request("Job.lost").long(handle.number).await { Loss.read(this) }
+        if (handle.isClosed) Loss.REVOKED else Request("JobRun.lost").long(handle.number).limit(null).await { Loss.read(this) }
 
     /** Records that the run has ended, with its [output] and an exit code, 0 for success. */
     public suspend fun finish(exitCode: Int = 0) {
         ending = true
-        Request("Job.finish").long(handle.get()).long(exitCode.toLong()).text(output).released(handle::close)
+        Request("JobRun.finish").long(handle.get()).long(exitCode.toLong()).text(output).released(handle::close)
     }
 
     /** Ends the run. If it was not finished, it counts as died. */
     override fun close() {
         ending = true
         // Closing the handle would not be enough while a call waits for the loss.
-        if (!handle.isClosed) runCatching { Request("Job.close").long(handle.number).now { } }
+        if (!handle.isClosed) runCatching { Request("JobRun.close").long(handle.number).now { } }
         handle.close()
     }
 

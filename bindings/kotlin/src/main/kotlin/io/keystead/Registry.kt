@@ -34,7 +34,7 @@ public data class Endpoint @JvmOverloads constructor(val address: String, val me
 /** A registered endpoint. Keep a reference to it: an unreachable registration is withdrawn. */
 public class Registration internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
     private val handle = Handle(reply.handle, "registration", leak::warn)
-    private val states = MutableStateFlow(Request("Registry.state").long(reply.handle).now { RegistrationState.read(this) })
+    private val states = MutableStateFlow(Request("Registration.state").long(reply.handle).now { RegistrationState.read(this) })
 
     /** The registration's key. */
     public val key: Bytes = reply.bytes()
@@ -45,7 +45,7 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
     /** Why the check fails. Null while the endpoint counts as healthy, and once it is withdrawn. It changes shortly before [state]. */
     public val failure: CheckFailure?
         get() = try {
-            Request("Registry.failure").long(handle.get()).now { optional { CheckFailure.read(this) } }
+            Request("Registration.failure").long(handle.get()).now { optional { CheckFailure.read(this) } }
         } catch (failed: KeysteadException) {
             if (failed.kind == ErrorKind.CLOSED) null else throw failed
         }
@@ -56,7 +56,7 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
 
     /** Removes the endpoint from the registry, even if the coroutine is cancelled. */
     public suspend fun withdraw() {
-        Request("Registry.withdraw").long(handle.get()).released(::close)
+        Request("Registration.withdraw").long(handle.get()).released(::close)
     }
 
     /** Withdraws the endpoint and then waits for [wait], so that callers learn of it and finish their requests. Serve them meanwhile. */
@@ -81,7 +81,7 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
                 // A reply that crosses `close` must not undo it.
                 states.update { if (it == RegistrationState.Withdrawn) it else next }
             }
-            Request("Registry.changed").long(registration).seen(states.value)
+            Request("Registration.changed").long(registration).seen(states.value)
         }
     }
 }
@@ -136,34 +136,34 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
     public fun pick(random: Boolean = false): Endpoint? = pick(if (random) Pick.RANDOM else Pick.ROUND_ROBIN)
 
     /** Chooses an endpoint. It avoids reported addresses and other zones while it has a choice. Null if none is registered. */
-    public fun pick(how: Pick): Endpoint? = request("Registry.pick").text(how.name.lowercase()).now { optional { Endpoint.read(this) } }
+    public fun pick(how: Pick): Endpoint? = request("Resolver.pick").text(how.name.lowercase()).now { optional { Endpoint.read(this) } }
 
     /** Reports that [address] did not answer, so that [pick] avoids it for a while. The registry and [endpoints] do not change. */
-    public fun reportFailure(address: String): Unit = request("Registry.reportFailure").text(address).now { }
+    public fun reportFailure(address: String): Unit = request("Resolver.reportFailure").text(address).now { }
 
     /** Waits until the resolver knows every registration that finished before this call. */
     public suspend fun sync() {
-        request("Registry.sync").done()
+        request("Resolver.sync").done()
         found.value = read(handle.get())
     }
 
     /** Ends the resolver. */
     override fun close() {
-        if (!handle.isClosed) request("Registry.close").now { }
+        if (!handle.isClosed) request("Resolver.close").now { }
         handle.close()
     }
 
     private fun request(method: String) = Request(method).long(handle.get())
 
     private companion object {
-        fun read(resolver: Long) = Request("Registry.endpoints").long(resolver).now { list { Endpoint.read(this) } }
+        fun read(resolver: Long) = Request("Resolver.endpoints").long(resolver).now { list { Endpoint.read(this) } }
 
         /** Must not refer to the resolver, so that an unreachable one is closed. */
         fun follow(handle: Handle, resolver: Long, found: MutableStateFlow<List<Endpoint>>) = handle.follow { reply ->
             // It fails when the resolver has ended.
             val next = runCatching { reply?.read { list { Endpoint.read(this) } } }
             next.getOrNull()?.let { found.value = it }
-            if (next.isFailure) null else Request("Registry.endpointsChanged").long(resolver).list(found.value) { it.write(this) }
+            if (next.isFailure) null else Request("Resolver.changed").long(resolver).list(found.value) { it.write(this) }
         }
     }
 }

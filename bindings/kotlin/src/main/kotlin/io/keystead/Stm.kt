@@ -23,24 +23,24 @@ public enum class Isolation {
 /** One run of the function of [Client.stm]. It ends when the function returns. */
 public class Stm private constructor(private val run: Handle) {
     /** Reads a key's value, including this run's own writes. */
-    public suspend fun get(key: Bytes): Bytes? = request("Stm.get").bytes(key).await { optional { bytes() } }
+    public suspend fun get(key: Bytes): Bytes? = request("StmRun.get").bytes(key).await { optional { bytes() } }
 
     /** Reads a key's value, including this run's own writes. */
     public suspend fun get(key: String): Bytes? = get(Bytes(key))
 
     /** Reads the keys and values of a range, including this run's own writes. */
     public suspend fun range(keys: Keys): Map<Bytes, Bytes> =
-        request("Stm.range").keys(keys).await { list { bytes() to bytes() }.toMap() }
+        request("StmRun.range").keys(keys).await { list { bytes() to bytes() }.toMap() }
 
     /** Writes a key when the function has returned. */
     public fun put(key: Bytes, value: Bytes, lease: LeaseId? = null): Unit =
-        request("Stm.put").bytes(key).bytes(value).lease(lease).now { }
+        request("StmRun.put").bytes(key).bytes(value).lease(lease).now { }
 
     /** Writes a key when the function has returned. */
     public fun put(key: String, value: String, lease: LeaseId? = null): Unit = put(Bytes(key), Bytes(value), lease)
 
     /** Deletes a key when the function has returned. */
-    public fun delete(key: Bytes): Unit = request("Stm.delete").bytes(key).now { }
+    public fun delete(key: Bytes): Unit = request("StmRun.delete").bytes(key).now { }
 
     /** Deletes a key when the function has returned. */
     public fun delete(key: String): Unit = delete(Bytes(key))
@@ -53,7 +53,7 @@ public class Stm private constructor(private val run: Handle) {
                 val begun = Request("Stm.begin").long(runs.get()).await { handle }
                 Handle(begun, "transaction").use { run ->
                     val result = Stm(run).body()
-                    if (Request("Stm.commit").long(run.get()).await { flag() }) return result
+                    if (Request("StmRun.commit").long(run.get()).await { flag() }) return result
                 }
             }
             @Suppress("UNREACHABLE_CODE")

@@ -16,12 +16,10 @@ class ApiTest {
     private data class Entry(val noun: String, val method: String, val scenario: String)
 
     private val entries = buildList {
-        // A method is an inline table of `[Class]`, or a table `[Class.method]`.
-        var table = listOf("")
+        var noun = ""
         for (line in Path.of("../api.toml").readLines()) {
-            Regex("""\[([\w.]+)]""").matchEntire(line)?.let { table = it.groupValues[1].split('.') }
-            val (key, value) = Regex("""(?:(\w+) = \{ )?scenario = (.*)""").matchEntire(line)?.destructured ?: continue
-            val (noun, method) = table + key
+            Regex("""\[(\w+)]""").matchEntire(line)?.let { noun = it.groupValues[1] }
+            val (method, value) = Regex("""(\w+) = \{ scenario = (.*)""").matchEntire(line)?.destructured ?: continue
             val others = "only = " in value && "kotlin" !in value.substringAfter("only = ")
             val without = "kotlin = " in value.substringAfter("without = ", "")
             if (!others && !without) add(Entry(noun, method, Regex("\"(\\w+)\"").find(value)!!.groupValues[1]))
