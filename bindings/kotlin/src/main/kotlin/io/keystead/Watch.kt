@@ -8,8 +8,10 @@ import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.flow.transform
+import kotlinx.coroutines.future.await
 import kotlinx.coroutines.sync.Mutex
 import kotlinx.coroutines.sync.withLock
+import java.util.concurrent.CompletableFuture
 import kotlin.time.Duration
 
 /** What a watch does when the history that it needs is gone. */
@@ -161,16 +163,25 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
     @Volatile
     private var next: CompletableDeferred<Reply?>? = null
 
+    /** The last batch, if it was for a future. */
+    private var offer: Offer? = null
+
     /** Waits for events and returns all that have arrived. Empty when the watch was closed. A cancelled coroutine loses no event. */
-    public suspend fun nextBatch(): List<WatchEvent> = reading.withLock {
-        val reply = (next ?: start()).await()
-        next = null
-        reply?.read { optional { list { WatchEvent.read(this) } } }.orEmpty()
+    public suspend fun nextBatch(): List<WatchEvent> = batchFor(null)
+
+    /** The next events, with which the caller must complete [future]. If that has ended in another way, the next reader gets them. */
+    internal suspend fun batchFor(future: CompletableFuture<List<WatchEvent>>?): List<WatchEvent> = reading.withLock {
+        val batch = offer?.refused()?.takeUnless { handle.isClosed } ?: read()
+        offer = future?.let { Offer(batch, it) }
+        batch.getOrThrow()
     }
 
-    /** The next events, until the watch is closed. */
+    /** The next events, until the watch is closed or has failed. */
     public fun events(): Flow<WatchEvent> = flow {
-        while (!handle.isClosed) nextBatch().forEach { emit(it) }
+        do {
+            val batch = nextBatch()
+            batch.forEach { emit(it) }
+        } while (batch.isNotEmpty())
     }
 
     /** How far the watch is behind the server. */
@@ -182,12 +193,26 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
         next?.complete(null)
     }
 
+    private suspend fun read(): Result<List<WatchEvent>> {
+        val reply = (next ?: start()).await()
+        next = null
+        return runCatching { reply?.read { optional { list { WatchEvent.read(this) } } }.orEmpty() }
+    }
+
     private fun start(): CompletableDeferred<Reply?> {
         val reply = CompletableDeferred<Reply?>()
         next = reply
         val request = Request("Watch.next").long(handle.number).long(BATCH).limit(null)
         if (!handle.start(request) { reply.complete(it) }) reply.complete(null)
         return reply
+    }
+
+    private class Offer(val batch: Result<List<WatchEvent>>, val future: CompletableFuture<List<WatchEvent>>) {
+        /** Waits until the future has ended, and returns the events or the watch's error unless it has ended with them. */
+        suspend fun refused(): Result<List<WatchEvent>>? {
+            val isTaken = future.handle { events, error -> events === batch.getOrNull() && error === batch.exceptionOrNull() }
+            return if (isTaken.await()) null else batch
+        }
     }
 
     private companion object {

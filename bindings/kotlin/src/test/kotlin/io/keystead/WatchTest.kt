@@ -1,14 +1,18 @@
 package io.keystead
 
+import kotlinx.coroutines.async
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.take
 import kotlinx.coroutines.flow.toList
 import kotlinx.coroutines.flow.transformWhile
+import kotlinx.coroutines.future.await
 import kotlinx.coroutines.withTimeoutOrNull
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
+import java.util.concurrent.CompletableFuture
+import java.util.concurrent.TimeUnit.MICROSECONDS
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
 
@@ -28,6 +32,45 @@ class WatchTest(kind: Kind) : Scenarios(kind) {
         assertTrue(watch.lag().connected && watch.lag().revision >= changes[2].kv.modRevision)
         watch.close()
         assertEquals(emptyList<WatchEvent>(), watch.nextBatch())
+    }
+
+    @Test
+    fun a_batch_whose_future_has_ended_goes_to_the_next_reader() = scenario {
+        val watch = client.openWatch(Keys.one("k")).closing()
+        val cancelled = CompletableFuture<List<WatchEvent>>().apply { cancel(true) }
+        val timedOut = CompletableFuture.completedFuture(emptyList<WatchEvent>())
+        for (ended in listOf(cancelled, timedOut)) {
+            val revision = client.put("k", "1").revision
+            watch.batchFor(ended)
+            val batch = io.keystead.async.Watch(watch).nextBatch().await()
+            assertEquals(listOf(revision), batch.map { (it as WatchEvent.Changes).revision })
+        }
+    }
+
+    @Test
+    fun an_error_whose_future_has_ended_goes_to_the_next_reader() = scenario {
+        val first = client.put("k", "1").revision
+        client.compact(client.put("k", "2").revision)
+        val watch = client.openWatch(Keys.one("k")) {
+            startRevision = first
+            onGap = OnGap.FAIL
+        }.closing()
+        failure(ErrorKind.COMPACTED) { watch.batchFor(CompletableFuture.completedFuture(emptyList())) }
+        failure(ErrorKind.COMPACTED) { watch.nextBatch() }
+        assertEquals(emptyList<WatchEvent>(), watch.events().toList())
+    }
+
+    @Test
+    fun timeouts_of_futures_lose_no_event() = scenario {
+        val watch = io.keystead.async.Watch(client.openWatch(Keys.one("k"))).closing()
+        val revisions = async { List(300) { client.put("k", "1").revision } }
+        val told = mutableListOf<Revision>()
+        var micros = 0L
+        while (!revisions.isCompleted || told.lastOrNull() != revisions.await().last()) {
+            val batch = watch.nextBatch().completeOnTimeout(emptyList(), micros++ % 2000, MICROSECONDS).await()
+            told += batch.map { (it as WatchEvent.Changes).revision }
+        }
+        assertEquals(revisions.await(), told)
     }
 
     @Test

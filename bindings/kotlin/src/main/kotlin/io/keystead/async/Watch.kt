@@ -1,6 +1,9 @@
 package io.keystead.async
 
 import io.keystead.WatchEvent
+import io.keystead.internal.Callbacks
+import kotlinx.coroutines.CoroutineStart
+import kotlinx.coroutines.launch
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
@@ -8,8 +11,18 @@ import kotlin.time.toJavaDuration
 
 /** A running watch. Each event goes to one reader. Keep a reference to it: an unreachable watch ends. */
 public class Watch internal constructor(private val watch: io.keystead.Watch) : AutoCloseable {
-    /** Waits for events and returns all that have arrived. Empty when the watch was closed. */
-    public fun nextBatch(): CompletableFuture<List<WatchEvent>> = future { watch.nextBatch() }
+    /**
+     * Waits for events and returns all that have arrived. Empty when the watch was closed. `cancel` or `orTimeout` on this future loses
+     * no event. A `get` that times out does not end it, so wait for the same future again.
+     */
+    public fun nextBatch(): CompletableFuture<List<WatchEvent>> {
+        val result = CompletableFuture<List<WatchEvent>>()
+        val reader = Callbacks.launch(start = CoroutineStart.UNDISPATCHED) {
+            runCatching { watch.batchFor(result) }.fold(result::complete, result::completeExceptionally)
+        }
+        result.whenComplete { _, _ -> reader.cancel() }
+        return result
+    }
 
     /** Passes the next events to [listener], one after the other, until the watch is closed. */
     public fun events(listener: Consumer<WatchEvent>): CompletableFuture<Void?> = watch.events().each(listener)
