@@ -37,6 +37,9 @@ FIXED = {
         clock recorder +0, backup empty, check, until recorder current, check,
         backup kill, restore a backup, check
     """,
+    "backup that is lost while there is no primary": """
+        found a, backup start, until recorder current, pause 3, demote a, pause 3, backup empty, check
+    """,
     "backup that loses its source in a slow start": """
         found a, follow b a, follow c a, backup start, until b current, until c current,
         promote c, until c healthy, until recorder current, force b, until b healthy,

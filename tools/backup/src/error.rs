@@ -74,7 +74,7 @@ pub enum Error {
          give each its own directory or prefix"
     )]
     OtherRecorder(String),
-    /// Objects of the chain that is being recorded have disappeared.
+    /// Objects of the newest chain have disappeared.
     #[error("objects in {0} have disappeared, so a new snapshot is needed")]
     Vanished(String),
     /// The endpoints lead only to standbys, and to clusters that have handed over.

@@ -29,6 +29,27 @@ async fn a_recorder_reports_and_replaces_what_vanishes() {
 }
 
 #[tokio::test]
+async fn without_a_primary_a_loss_shows_until_the_objects_return() {
+    let (place, mut source) = (Place::new(), Server::keystead().await);
+    let recorder = place.recording(&source, &[]).await;
+    let revision = recorder.stores(&source, "a").await as f64;
+    recorder.stop().await;
+    source.kill();
+    let recorder = place.record_at(&source.address().to_string(), &[]).await;
+    recorder.reports("revision", |it| it == revision).await;
+
+    let snapshot = place.files("_parts1.1").remove(0);
+    let away = place.dir.path().join("away");
+    fs::rename(&snapshot, &away).expect("moved");
+    recorder.reports("lag_seconds", f64::is_infinite).await;
+    assert_eq!(recorder.metric("revision").await, 0.0);
+
+    fs::rename(&away, &snapshot).expect("moved back");
+    recorder.reports("lag_seconds", f64::is_finite).await;
+    assert_eq!(recorder.metric("revision").await, revision);
+}
+
+#[tokio::test]
 async fn a_recorder_that_starts_without_its_cluster_shows_the_lag_of_what_is_stored() {
     let (place, mut source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;

@@ -2,9 +2,10 @@
 //!
 //! It lists names and reads no data, so it finds what is missing. Damage shows to `verify` and to the retention.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Backup;
 use super::queue::{Coverage, Queue};
@@ -22,12 +23,11 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 /// Returns when a restore would not use the chain, so that it must be given up.
 pub(super) async fn watch(backup: &Backup, queue: &Queue) {
-    let shortest = match backup.storage.is_directory() {
-        true => PAUSE_OF_DIRECTORY,
-        false => PAUSE_OF_BUCKET,
-    };
+    tokio::select! {
+        () = queue.wait_until(|state| state.has_snapshot) => {}
+        never = watch_earlier(backup) => match never {},
+    }
     let mut older = Vec::new();
-    queue.wait_until(|state| state.has_snapshot).await;
     loop {
         let began = Instant::now();
         match inspect(backup, queue, &mut older).await {
@@ -38,9 +38,55 @@ pub(super) async fn watch(backup: &Backup, queue: &Queue) {
                 backup.report("inspect the backup", &error);
             }
         }
-        let pause = (began.elapsed() * PAUSE_FACTOR).clamp(shortest, LONGEST_PAUSE);
+        let pause = pause(backup, began.elapsed());
         let _ = timeout(pause, queue.new_snapshot.notified()).await;
     }
+}
+
+/// Until a chain with a snapshot is recorded, the lag counts from the end of an earlier one, which may be lost meanwhile.
+pub(super) async fn watch_earlier(backup: &Backup) -> Infallible {
+    loop {
+        let began = Instant::now();
+        if let Err(error) = inspect_earlier(backup).await {
+            backup.report("inspect the backup", &error);
+        }
+        sleep(pause(backup, began.elapsed())).await;
+    }
+}
+
+async fn inspect_earlier(backup: &Backup) -> Result<(), Error> {
+    let (storage, metrics) = (&backup.storage, &backup.metrics);
+    let Some((folder, head)) = metrics.promised() else {
+        return Ok(());
+    };
+    let chains = begun_chains(storage).await?;
+    let newest = chains.iter().max_by_key(|it| it.rank());
+    // A restore takes the newest chain. If that is another recorder's, it may have another history.
+    if newest.is_some_and(|it| it.folder != folder) {
+        metrics.is_withheld.set(true);
+    } else if is_restorable(confirmed_coverage(storage, folder, head).await?) {
+        metrics.is_withheld.set(false);
+    } else if !metrics.is_withheld.replace(true) {
+        report_loss(backup, folder);
+    }
+    Ok(())
+}
+
+/// The outlines of the chains whose first snapshot was stored.
+pub(super) async fn begun_chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
+    let mut chains = Vec::new();
+    for folder in folders(storage).await? {
+        chains.extend(Some(Chain::outline(storage, folder).await?).filter(Chain::has_begun));
+    }
+    Ok(chains)
+}
+
+fn pause(backup: &Backup, last_inspection: Duration) -> Duration {
+    let shortest = match backup.storage.is_directory() {
+        true => PAUSE_OF_DIRECTORY,
+        false => PAUSE_OF_BUCKET,
+    };
+    (last_inspection * PAUSE_FACTOR).clamp(shortest, LONGEST_PAUSE)
 }
 
 /// `None` if the chain has no snapshot left, or if another recorder has begun a later one. `older` has the chains that are
@@ -63,22 +109,35 @@ async fn inspect(
         older.extend(chain.has_begun().then_some(folder));
     }
     let (head, known) = queue.read(|state| (state.stored.head, state.coverage));
-    let mut found = coverage(storage, own, head).await?;
-    let is_restorable = |it: Option<Coverage>| it.is_some_and(|it| it.snapshot.is_some());
-    if !is_restorable(found) {
-        // Another recorder's retention may have worked between two listings.
-        found = coverage(storage, own, head).await?;
-    }
+    let found = confirmed_coverage(storage, own, head).await?;
     if !is_restorable(found) {
         if failpoint!(TrustVanishedBackup) {
             return Ok(known);
         }
-        backup.report(
-            "restore the newest state",
-            &Error::Vanished(own.to_string()),
-        );
+        report_loss(backup, own);
     }
     Ok(found)
+}
+
+fn report_loss(backup: &Backup, folder: Folder) {
+    let error = Error::Vanished(folder.to_string());
+    backup.report("restore the newest state", &error);
+}
+
+pub(super) fn is_restorable(coverage: Option<Coverage>) -> bool {
+    coverage.is_some_and(|it| it.snapshot.is_some())
+}
+
+/// Lists again before it believes in a loss: another recorder's retention may have worked between two listings.
+async fn confirmed_coverage(
+    storage: &Storage,
+    folder: Folder,
+    head: Head,
+) -> Result<Option<Coverage>, Error> {
+    match coverage(storage, folder, head).await? {
+        found if is_restorable(found) => Ok(found),
+        _ => coverage(storage, folder, head).await,
+    }
 }
 
 /// How the state at `head` would be restored. `None` if the chain has no complete snapshot.

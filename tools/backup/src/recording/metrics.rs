@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::queue::State;
 use crate::error::Error;
-use crate::layout::Head;
+use crate::layout::{Folder, Head};
 use crate::time::Time;
 
 #[derive(Default)]
@@ -18,7 +18,10 @@ pub(super) struct Metrics {
     pub queued_bytes: Cell<usize>,
     cluster_errors: Counter,
     storage_errors: Counter,
-    revision: Cell<i64>,
+    /// The newest state that was found to be restorable.
+    promised: Cell<Option<(Folder, Head)>>,
+    /// A restore would not give that state now. It may return, as a volume does.
+    pub is_withheld: Cell<bool>,
     /// When the newest snapshot was taken, since 1970.
     snapshot: Cell<Duration>,
     /// The lag at one moment. `None` while no state is known that can be restored.
@@ -26,7 +29,7 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    pub(super) fn observe(&self, queue: &State) {
+    pub(super) fn observe(&self, folder: Folder, queue: &State) {
         self.queued_bytes.set(queue.bytes);
         let Some(coverage) = queue.coverage else {
             return;
@@ -35,22 +38,27 @@ impl Metrics {
             return self.set_unrestorable();
         };
         self.snapshot.set(taken.since(Time::default()));
-        self.revision.set(queue.stored.head.mark.revision);
+        self.promised.set(Some((folder, queue.stored.head)));
+        self.is_withheld.set(false);
         if let Some(confirmed) = queue.stored.confirmed {
             self.known_lag.set(Some((Duration::ZERO, confirmed)));
         }
     }
 
     /// Begins with what an earlier recorder has stored, so that a restart does not hide a lag.
-    pub(super) fn set_found(&self, head: &Head) {
-        self.revision.set(head.mark.revision);
+    pub(super) fn set_found(&self, folder: Folder, head: Head) {
+        self.promised.set(Some((folder, head)));
         let lag = Time::now().since(head.current);
         self.known_lag.set(Some((lag, Instant::now())));
     }
 
     pub(super) fn set_unrestorable(&self) {
-        self.revision.set(0);
+        self.promised.set(None);
         self.known_lag.set(None);
+    }
+
+    pub(super) fn promised(&self) -> Option<(Folder, Head)> {
+        self.promised.get()
     }
 
     pub(super) fn is_blank(&self) -> bool {
@@ -67,7 +75,9 @@ impl Metrics {
 
     /// All metrics in Prometheus's text format.
     pub(super) fn text(&self) -> String {
-        let lag = self.known_lag.get().map(|(lag, at)| lag + at.elapsed());
+        let promised = self.promised().filter(|_| !self.is_withheld.get());
+        let lag = promised.and(self.known_lag.get());
+        let lag = lag.map(|(lag, at)| lag + at.elapsed());
         let mut families = Families::default();
         let errors = [
             ("cluster", &self.cluster_errors),
@@ -92,7 +102,7 @@ impl Metrics {
         families.gauge(
             "keystead_backup_revision",
             "The newest revision that can be restored.",
-            self.revision.get() as f64,
+            promised.map_or(0, |(_, head)| head.mark.revision) as f64,
         );
         families.gauge(
             "keystead_backup_queued_bytes",

@@ -139,6 +139,7 @@ impl Backup {
             let start = tokio::select! {
                 start = start::find(self, is_first) => start?,
                 () = self.stopped() => return Ok(()),
+                never = inspection::watch_earlier(self) => match never {},
             };
             self.record_chain(start).await;
             self.metrics.queued_bytes.set(0);

@@ -12,7 +12,7 @@ use super::snapshots::{ATTEMPT_INTERVAL, SnapshotFile};
 use super::uploader::HEAD_INTERVAL;
 use super::{Backup, inspection, is_ahead_of_clock};
 use crate::error::{Error, Problem};
-use crate::layout::{self, Chain, ChainId, Folder, Head, Label, Piece, PieceEnd, folders};
+use crate::layout::{self, Chain, ChainId, Folder, Head, Label, Piece, PieceEnd};
 use crate::storage::{Storage, is_refusal};
 use crate::time::{RunTime, Time};
 
@@ -81,18 +81,15 @@ pub(super) async fn find(backup: &Backup, is_first: bool) -> Result<Start, Error
 /// `None` if the endpoints have changed their cluster meanwhile.
 async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, Error> {
     let storage = &backup.storage;
-    let mut chains = Vec::new();
-    for folder in folders(storage).await? {
-        chains.extend(Some(Chain::outline(storage, folder).await?).filter(Chain::has_begun));
-    }
+    let chains = inspection::begun_chains(storage).await?;
     let newest = match chains.iter().max_by_key(|it| it.rank()) {
         Some(chain) => Some((chain, end_of(storage, chain).await?)),
         None => None,
     };
     if let Some((chain, Some(head))) = newest.filter(|_| is_first && backup.metrics.is_blank()) {
         let coverage = inspection::coverage(storage, chain.folder, head).await?;
-        if coverage.is_some_and(|it| it.snapshot.is_some()) && !is_ahead_of_clock(&head) {
-            backup.metrics.set_found(&head);
+        if inspection::is_restorable(coverage) && !is_ahead_of_clock(&head) {
+            backup.metrics.set_found(chain.folder, head);
         }
     }
     let survey = Survey::start(&backup.client)?;

@@ -19,7 +19,7 @@ pub(super) const HEAD_INTERVAL: Duration = Duration::from_secs(4);
 pub(super) async fn upload(backup: &Backup, queue: &Queue) {
     let reporting = async {
         let report = |state: &State| {
-            backup.metrics.observe(state);
+            backup.metrics.observe(queue.folder, state);
             false
         };
         queue.wait_until(report).await;
@@ -28,7 +28,7 @@ pub(super) async fn upload(backup: &Backup, queue: &Queue) {
         () = write_all(backup, queue) => {}
         () = reporting => {}
     }
-    queue.read(|state| backup.metrics.observe(state));
+    queue.read(|state| backup.metrics.observe(queue.folder, state));
 }
 
 async fn write_all(backup: &Backup, queue: &Queue) {
