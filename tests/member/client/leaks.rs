@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use keystead_client::{Client, ConnectOptions, KeyRange, Notice, Op, Put, Txn, Watch};
-use keystead_tests::{Server, is_long};
+use keystead_tests::{Kind, Server, is_long};
 
 use super::{TIMEOUT, eventually, keys_below, on_each};
 
@@ -19,13 +19,16 @@ const MEMBER: &str = "KEYSTEAD_TEST_MEMBER";
 const CONCURRENT: usize = 20;
 const MB: u64 = 1 << 20;
 
-/// Runs one of the ignored tests against `server` in a separate process.
-async fn run_alone(name: &str, server: &Server) {
+/// Runs one of the ignored tests against `server` in a separate process, which has the sizes of the long run if `long`.
+async fn run_alone(name: &str, server: &Server, long: bool) {
     let mut command = Command::new(env::current_exe().expect("a test has a path"));
     command
         .args(["--exact", "--ignored", "--nocapture"])
         .arg(format!("client::leaks::{name}"))
         .env(MEMBER, format!("http://{}", server.address()));
+    if !long {
+        command.env_remove("KEYSTEAD_TEST_LONG");
+    }
     let run = tokio::task::spawn_blocking(move || command.output());
     let output = run
         .await
@@ -40,12 +43,14 @@ async fn run_alone(name: &str, server: &Server) {
 
 #[tokio::test]
 async fn closed_watches_sessions_and_locks_release_all_resources() {
-    on_each(async |server| run_alone("open_and_close", server).await).await;
+    on_each(async |server| run_alone("open_and_close", server, is_long()).await).await;
 }
 
 #[tokio::test]
 async fn a_watch_replays_a_long_history_in_little_memory() {
-    on_each(async |server| run_alone("replay", server).await).await;
+    // etcd reads the whole rest of the history each time the watch continues, which takes many minutes for a long one.
+    let long = |server: &Server| is_long() && server.kind() == Kind::Keystead;
+    on_each(async |server| run_alone("replay", server, long(server)).await).await;
 }
 
 fn member() -> Client {
