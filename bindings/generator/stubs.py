@@ -44,9 +44,10 @@ class Package:
 
 
 def files() -> Files:
-    """A stub for each module that has a class with a face."""
+    """A stub for each module that has a class with a face, or the methods that such classes share."""
     package = Package()
-    modules = {package.origins[name][1:] for name in package.classes if package.has_face(name)}
+    names = [name for name in package.classes if package.has_face(name) or name.endswith("Verbs")]
+    modules = {package.origins[name][1:] for name in names}
     return {PACKAGE / f"{module}.pyi": _stub(package, module) for module in sorted(modules)}
 
 

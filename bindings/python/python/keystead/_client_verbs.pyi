@@ -1,1 +1,2 @@
-class ClientVerbs: ...
+# bindings/generate writes this file from the annotations in _client_verbs.py.
+

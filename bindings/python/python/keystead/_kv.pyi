@@ -1,1 +1,2 @@
-class KvVerbs: ...
+# bindings/generate writes this file from the annotations in _kv.py.
+
