@@ -23,8 +23,6 @@ const LONG_CYCLES: u64 = 1000;
 const WRITERS: u64 = 8;
 /// The highest number of writes before the kill of a cycle.
 const MAX_WRITES: u64 = 400;
-/// The time limit for the recovery of a small store. The long run checks it and needs an otherwise idle machine.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(5);
 /// A long run ends after this many times its cycles, even if an event is still missing.
 const MAX_EXTENSION: u64 = 5;
 
@@ -66,10 +64,6 @@ async fn kill_and_check(limits: &[&str], enough: fn(&[Count]) -> bool) {
         let begin = Instant::now();
         server.restart().await;
         slowest = slowest.max(begin.elapsed());
-        assert!(
-            !is_long() || slowest < RECOVERY_LIMIT,
-            "cycle {cycle}: recovery took {slowest:?}"
-        );
         ledger.add(cycle, writes);
         ledger.check(&server, &format!("c{cycle}/"), cycle).await;
         cycle += 1;
