@@ -114,6 +114,8 @@ async fn inspect(
         if failpoint!(TrustVanishedBackup) {
             return Ok(known);
         }
+        // The metrics follow the queue a moment later. No scrape may see the error beside the old lag.
+        backup.metrics.set_unrestorable();
         report_loss(backup, own);
     }
     Ok(found)
