@@ -114,7 +114,7 @@ async fn inspect(
         if failpoint!(TrustVanishedBackup) {
             return Ok(known);
         }
-        // The metrics follow the queue a moment later. No scrape may see the error beside the old lag.
+        // The lag becomes infinite before the loss is counted, so that no scrape shows the loss beside a healthy lag.
         backup.metrics.set_unrestorable();
         report_loss(backup, own);
     }
