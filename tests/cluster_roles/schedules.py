@@ -23,6 +23,14 @@ FIXED = {
         promote b before commit, undo a, heal b, until a ALARM, abort b, until a healthy, until b current,
         cut b, until c current, force b 0, pause 2, compact b, point c b, check
     """,
+    "force after an abort that has timed out": """
+        found a, follow b a, until b current,
+        promote b after commit, abort b, force b, heal b, pause 2, until a ROLE DEMOTED
+    """,
+    "force after an abort at etcd that has timed out": """
+        found a etcd, follow b a, until b current,
+        promote b after commit, abort b, force b, heal b, pause 2, until a ALARM
+    """,
     "second move from etcd": """
         found a etcd, follow b a, follow c a, until b current, until c current,
         promote b, point c b, until c current, promote c, until c healthy

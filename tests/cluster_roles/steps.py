@@ -116,8 +116,9 @@ class Steps:
         if "two primaries" in forced.stderr:
             known.may_fork = True
             self.world.counts["forced promotions"] += 1
-            # A planned promotion may have finished first.
-            if before["role"] != "primary" and not before["promotion"]:
+            # A planned promotion may have finished first, or the successor's abort may have let a source continue.
+            was_released = before["successor"] and cluster.status()["timeline"] == before["timeline"]
+            if before["role"] != "primary" and not before["promotion"] and not was_released:
                 self.world.check_leases_ended(cluster)
         elif not may_be_undo:
             raise BrokenRule(ONE_PRIMARY, f"{cluster} was forced without a warning")

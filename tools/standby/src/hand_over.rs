@@ -91,24 +91,40 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedO
 
 /// Lets the source continue. The standby must have stored that the promotion never finishes. Returns warnings.
 pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
-    let status = member.source.status().await?;
-    if status.is_etcd {
-        fence::lower(&member.source, promotion.id).await?;
-        return Ok(Vec::new());
-    }
-    let told = member.source.tell(&promotion, Stage::Aborted).await?;
-    let stays_demoted = told.is_none() && status.role == Role::Demoted;
-    Ok(Vec::from_iter(
-        stays_demoted.then(|| NOT_RELEASED.to_owned()),
-    ))
+    unless_promoted(member, async {
+        let status = member.source.status().await?;
+        if status.is_etcd {
+            fence::lower(&member.source, promotion.id).await?;
+            return Ok(Vec::new());
+        }
+        let told = member.source.tell(&promotion, Stage::Aborted).await?;
+        let stays_demoted = told.is_none() && status.role == Role::Demoted;
+        Ok(Vec::from_iter(
+            stays_demoted.then(|| NOT_RELEASED.to_owned()),
+        ))
+    })
+    .await
 }
 
 /// Ends a promotion that cannot have etcd for itself.
 async fn withdraw(member: &Member, promotion: Promotion) -> Result<(), Problem> {
     let id = promotion.id;
     member.standby.abort_promotion(promotion).await?;
-    fence::lower(&member.source, id).await?;
+    unless_promoted(member, fence::lower(&member.source, id)).await?;
     Ok(member.standby.forget_promotion(id).await?)
+}
+
+/// Runs a step that lets the source continue. It may wait for the source after its command has given up, and the
+/// operator may then force a promotion. From there on, the source must stay stopped.
+async fn unless_promoted<T>(
+    member: &Member,
+    step: impl Future<Output = Result<T, Problem>>,
+) -> Result<T, Problem> {
+    tokio::select! {
+        biased;
+        () = until(|| member.standby.place().promoted) => Err(Conflict::NotStandby.into()),
+        done = step => done,
+    }
 }
 
 /// Runs a step until it fails, takes too long, or its promotion ends.

@@ -126,7 +126,10 @@ fn two_primaries(member: &LocalMember) -> String {
             "the source has handed over to the cluster at {urls}; if that still runs, there are two primaries now"
         );
     }
-    match standing.report.source_is_primary || standing.two_primaries {
+    // A promotion may have stopped the source since it last answered.
+    let promotion = member.reader.lineage().promotion.clone();
+    let is_untouched = promotion.is_none_or(|it| it.stage() == Stage::Checking);
+    match (standing.report.source_is_primary && is_untouched) || standing.two_primaries {
         true => SOURCE_RUNS.to_owned(),
         false => SOURCE_MAY_RUN.to_owned(),
     }
@@ -145,10 +148,12 @@ pub(super) async fn abort(member: &LocalMember, role: Role) -> Result<AbortRespo
     let current = member.reader.lineage().promotion.clone();
     // A promotion that had not begun is forgotten at once.
     if let Some(aborted) = current.filter(|it| it.id == promotion.id) {
-        warnings = replicator(member)?.release(aborted).await.map_err(|cause| {
-            refused(format!(
+        let released = replicator(member)?.release(aborted).await;
+        warnings = released.map_err(|cause| match member.role() {
+            Role::Primary => refused(cause),
+            _ => refused(format!(
                 "the promotion never finishes, but the source may still be stopped; repeat the command. The cause: {cause}"
-            ))
+            )),
         })?;
         member.step(Step::ForgetPromotion(promotion.id)).await?;
     }
