@@ -1,5 +1,5 @@
 //! The authentication token of a client with user and password. All calls share it, and it is replaced when a server
-//! rejects it. This file makes no calls: `mod.rs` requests the token.
+//! rejects it. This file makes no calls: `login.rs` requests the token.
 
 use std::sync::{Arc, Weak};
 

@@ -14,6 +14,7 @@
 
 mod activity;
 mod address;
+mod attempts;
 mod auth;
 mod balancer;
 mod connection;
@@ -22,6 +23,7 @@ mod failure;
 mod frame;
 pub(crate) mod http1;
 mod keepalive;
+mod login;
 pub(crate) mod rpc;
 mod socket;
 pub mod srv;
@@ -34,20 +36,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::HeaderValue;
-use keystead_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use prost::Message;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
 pub(crate) use address::Address;
-use auth::{Auth, Token};
+use attempts::Attempt;
+use auth::Auth;
 pub(crate) use balancer::DrivenBy;
 use balancer::{Balancer, Configured};
-use connection::{Connection, Head, RawStream};
+use connection::{Head, RawStream};
 use dial::Dialler;
 pub(crate) use failure::Failure;
 pub(crate) use frame::DEMOTED;
 use keepalive::{Keepalive, PingBackoff};
+pub(crate) use login::RENEWALS;
 pub(crate) use rpc::{Effect, Rpc};
 use srv::Srv;
 use stream::Origin;
@@ -55,11 +58,9 @@ pub(crate) use stream::{Receiver, Sender};
 use sync::MemberSync;
 use tls::Encryption;
 
-use crate::backoff::ATTEMPTS;
-use crate::classification::Classification;
-use crate::error::{Error, Outcome, Result};
+use crate::error::{Error, Result};
 use crate::options::{CallOptions, ConnectOptions};
-use crate::telemetry::{self, Call, Failed, Sink};
+use crate::telemetry::{Call, Failed, Sink};
 
 /// A client's access to a cluster. Clones share the same connections.
 #[derive(Clone)]
@@ -89,10 +90,6 @@ struct Exchange {
 
 /// Decodes a response and keeps it.
 type Accept<'a> = &'a mut (dyn FnMut(Bytes) -> Result<(), Failure> + Send);
-
-/// How often a call requests a new token before it returns the server's refusal. Every change to users or roles
-/// invalidates all tokens at once.
-pub(crate) const RENEWALS: u32 = 4;
 
 impl Channel {
     /// Creates a channel without connecting.
@@ -379,234 +376,9 @@ impl Channel {
         self.balancer.close();
     }
 
-    /// Adds the user's token and repeats the call with a new one if the server rejects it.
-    async fn authorized(
-        &self,
-        mut head: Head,
-        effect: Effect,
-        message: &Bytes,
-        last: &mut Attempt,
-        login: &mut Attempt,
-    ) -> Result<Bytes, Failure> {
-        let mut renewals = 0;
-        loop {
-            let token = self.token(login).await?;
-            head.token = self.token_header(token.as_ref());
-            let failure = match self.attempts(&head, effect, message, last).await {
-                Ok(answer) => return Ok(answer),
-                Err(failure) => failure,
-            };
-            match token {
-                Some((auth, token))
-                    if renewals < RENEWALS && Classification::of(&failure, effect).stale_token =>
-                {
-                    auth.invalidate(&token);
-                    renewals += 1;
-                    last.sent = false;
-                }
-                _ => return Err(failure),
-            }
-        }
-    }
-
-    fn token_header(&self, own: Option<&(Arc<Auth>, Token)>) -> Option<HeaderValue> {
-        own.map_or(&self.relayed_token, |(_, token)| &token.header)
-            .clone()
-    }
-
-    /// The token to send, if the client has a user. The first call that needs a token requests it. While that lasts,
-    /// `login` has its attempts.
-    async fn token(&self, login: &mut Attempt) -> Result<Option<(Arc<Auth>, Token)>, Failure> {
-        let Some(auth) = &self.auth else {
-            return Ok(None);
-        };
-        let with = |token| Some((auth.clone(), token));
-        if let Some(token) = auth.token() {
-            return Ok(with(token));
-        }
-        // A waiting thread does not take this lock, because it may be held up in the middle of a call.
-        let _renewal = match self.driven_by {
-            DrivenBy::Runtime => Some(auth.renewal.lock().await),
-            DrivenBy::WaitingThread => None,
-        };
-        if let Some(token) = auth.token() {
-            return Ok(with(token));
-        }
-        let header = self.authenticate(auth, login).await?;
-        *login = Attempt::default();
-        Ok(with(auth.store(header)))
-    }
-
-    /// Exchanges user and password for a token. `None` when the server has authentication disabled.
-    async fn authenticate(
-        &self,
-        auth: &Auth,
-        last: &mut Attempt,
-    ) -> Result<Option<HeaderValue>, Failure> {
-        let request = AuthenticateRequest {
-            name: auth.credentials.user.clone(),
-            password: auth.credentials.password.clone(),
-        };
-        let head = Head {
-            path: rpc::AUTHENTICATE.path,
-            requires_leader: true,
-            token: None,
-        };
-        let message = frame::encode(&request)?;
-        let effect = rpc::AUTHENTICATE.effect;
-        let answer = match self.attempts(&head, effect, &message, last).await {
-            Ok(answer) => answer,
-            Err(Failure::Status { message, .. }) if message.contains("is not enabled") => {
-                return Ok(None);
-            }
-            Err(Failure::Status { code, message }) => {
-                return Err(Failure::NoToken { code, message });
-            }
-            Err(failure) => return Err(failure),
-        };
-        if let Some(connection) = &last.connection {
-            auth.logged_in(connection);
-        }
-        let answer: AuthenticateResponse = frame::decode(answer)?;
-        // The header is not marked as sensitive, so that HPACK sends its value only once per connection.
-        HeaderValue::from_str(&answer.token).map(Some).map_err(|_| {
-            Failure::InvalidResponse(
-                "the server sent a token that is not a valid header value".to_owned(),
-            )
-        })
-    }
-
-    /// Tries until an attempt succeeds or must not be repeated.
-    async fn attempts(
-        &self,
-        head: &Head,
-        effect: Effect,
-        message: &Bytes,
-        last: &mut Attempt,
-    ) -> Result<Bytes, Failure> {
-        loop {
-            let connection = self.balancer.connection(self.driven_by).await?;
-            last.reads_before = connection.reads();
-            last.connection = Some(connection.clone());
-            last.number += 1;
-            let begin = self.sink.as_ref().map(|_| Instant::now());
-            let ended = connection
-                .unary(head, message.clone(), &mut last.sent)
-                .await
-                .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
-            if let (Some(sink), Some(begin)) = (&self.sink, begin) {
-                sink.get().attempt(&telemetry::Attempt {
-                    rpc: head.path,
-                    endpoint: connection.name(),
-                    number: last.number,
-                    duration: begin.elapsed(),
-                    failure: ended.as_ref().err().map(|failure| {
-                        let Classification { kind, outcome, .. } =
-                            Classification::of(failure, effect);
-                        Failed { kind, outcome }
-                    }),
-                });
-            }
-            let failure = match ended {
-                Ok(answer) => {
-                    self.balancer.answered(&connection);
-                    return Ok(answer);
-                }
-                Err(failure) => failure,
-            };
-            let mut classification = Classification::of(&failure, effect);
-            if self.may_have_moved(&failure, last) {
-                classification.retryable = true;
-                classification.endpoint_at_fault = true;
-                self.balancer.leave_cluster(&connection);
-            } else if classification.endpoint_at_fault {
-                self.balancer.eject(&connection);
-            } else if matches!(failure, Failure::Unsent(_)) {
-                self.balancer.drop_connection(&connection);
-            }
-            if !classification.retryable {
-                return Err(failure);
-            }
-            last.sent = false;
-            last.failures += 1;
-            last.failure = Some(failure);
-            // When another endpoint is used there is no need to wait. Without another one, the balancer waits.
-            if !classification.endpoint_at_fault {
-                sleep(ATTEMPTS.after(last.failures)).await;
-            }
-        }
-    }
-
-    /// Whether the call was not applied, and another cluster among the endpoints may serve it now or soon. After the alarm
-    /// CORRUPT, the call tries each endpoint once, and goes on only if it has met a standby.
-    fn may_have_moved(&self, failure: &Failure, last: &mut Attempt) -> bool {
-        if failure.is_refused_by_role() {
-            last.met_standby = true;
-            return true;
-        }
-        failure.is_refused_by_alarm()
-            && (last.met_standby
-                || (last.failures as usize) + 1 < self.balancer.reachable_endpoints())
-    }
-
-    /// The deadline passed during an attempt.
-    fn deadline_passed(&self, last: &mut Attempt) -> Failure {
-        if !last.sent {
-            return last
-                .failure
-                .take()
-                .unwrap_or_else(|| self.timeout_failure());
-        }
-        if let (Some(auth), Some(connection)) = (&self.auth, &last.connection) {
-            auth.timed_out(connection);
-        }
-        if let Some(connection) = &last.connection
-            && connection.reads() == last.reads_before
-            && self.balancer.endpoints() > 1
-        {
-            // No data has arrived since the attempt began. Keepalive may need longer to be certain, but the next call
-            // should already use another endpoint.
-            self.balancer.eject(connection);
-        }
-        Failure::TimedOut { sent: true }
-    }
-
     /// The failure of a call whose deadline passed before it was sent: the latest connection failure, if there is one.
     pub(crate) fn timeout_failure(&self) -> Failure {
         let unreachable = self.balancer.last_failure();
         unreachable.unwrap_or(Failure::TimedOut { sent: false })
-    }
-}
-
-/// The current attempt, and the failures before it.
-#[derive(Default)]
-struct Attempt {
-    connection: Option<Arc<Connection>>,
-    /// The server may have seen the request and has not rejected it.
-    sent: bool,
-    /// Counts from 1.
-    number: u32,
-    /// The connection's data counter when the attempt began.
-    reads_before: u64,
-    failures: u32,
-    failure: Option<Failure>,
-    /// An endpoint has refused because of its role.
-    met_standby: bool,
-}
-
-impl Attempt {
-    /// Why a member last refused a login that is still being tried, such as for the lack of a leader. A failure that
-    /// leaves an outcome open is not passed on, because the call behind the login was never sent.
-    fn refusal(&mut self) -> Option<Failure> {
-        self.failure.take_if(|failure| {
-            Classification::of(failure, Effect::WriteWithReads).outcome == Outcome::NotApplied
-        })
-    }
-
-    /// The endpoint; empty when no connection was established.
-    fn endpoint(&self) -> &str {
-        self.connection
-            .as_ref()
-            .map_or("", |connection| connection.name())
     }
 }

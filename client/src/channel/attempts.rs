@@ -1,0 +1,143 @@
+//! Sends a unary call until it is answered or must not be repeated, and leaves the endpoints that are at fault.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::time::{Instant, sleep};
+
+use super::connection::{Connection, Head};
+use super::{Channel, Effect, Failure, frame};
+use crate::backoff::ATTEMPTS;
+use crate::classification::Classification;
+use crate::error::Outcome;
+use crate::telemetry::{self, Failed};
+
+/// The current attempt, and the failures before it.
+#[derive(Default)]
+pub(super) struct Attempt {
+    pub(super) connection: Option<Arc<Connection>>,
+    /// The server may have seen the request and has not rejected it.
+    pub(super) sent: bool,
+    /// Counts from 1.
+    pub(super) number: u32,
+    /// The connection's data counter when the attempt began.
+    reads_before: u64,
+    failures: u32,
+    failure: Option<Failure>,
+    /// An endpoint has refused because of its role.
+    met_standby: bool,
+}
+
+impl Attempt {
+    /// Why a member last refused a login that is still being tried, such as for the lack of a leader. A failure that
+    /// leaves an outcome open is not passed on, because the call behind the login was never sent.
+    pub(super) fn refusal(&mut self) -> Option<Failure> {
+        self.failure.take_if(|failure| {
+            Classification::of(failure, Effect::WriteWithReads).outcome == Outcome::NotApplied
+        })
+    }
+
+    /// The endpoint; empty when no connection was established.
+    pub(super) fn endpoint(&self) -> &str {
+        self.connection
+            .as_ref()
+            .map_or("", |connection| connection.name())
+    }
+}
+
+impl Channel {
+    /// Tries until an attempt succeeds or must not be repeated.
+    pub(super) async fn attempts(
+        &self,
+        head: &Head,
+        effect: Effect,
+        message: &Bytes,
+        last: &mut Attempt,
+    ) -> Result<Bytes, Failure> {
+        loop {
+            let connection = self.balancer.connection(self.driven_by).await?;
+            last.reads_before = connection.reads();
+            last.connection = Some(connection.clone());
+            last.number += 1;
+            let begin = self.sink.as_ref().map(|_| Instant::now());
+            let ended = connection
+                .unary(head, message.clone(), &mut last.sent)
+                .await
+                .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
+            if let (Some(sink), Some(begin)) = (&self.sink, begin) {
+                sink.get().attempt(&telemetry::Attempt {
+                    rpc: head.path,
+                    endpoint: connection.name(),
+                    number: last.number,
+                    duration: begin.elapsed(),
+                    failure: ended.as_ref().err().map(|failure| {
+                        let Classification { kind, outcome, .. } =
+                            Classification::of(failure, effect);
+                        Failed { kind, outcome }
+                    }),
+                });
+            }
+            let failure = match ended {
+                Ok(answer) => {
+                    self.balancer.answered(&connection);
+                    return Ok(answer);
+                }
+                Err(failure) => failure,
+            };
+            let mut classification = Classification::of(&failure, effect);
+            if self.may_have_moved(&failure, last) {
+                classification.retryable = true;
+                classification.endpoint_at_fault = true;
+                self.balancer.leave_cluster(&connection);
+            } else if classification.endpoint_at_fault {
+                self.balancer.eject(&connection);
+            } else if matches!(failure, Failure::Unsent(_)) {
+                self.balancer.drop_connection(&connection);
+            }
+            if !classification.retryable {
+                return Err(failure);
+            }
+            last.sent = false;
+            last.failures += 1;
+            last.failure = Some(failure);
+            // When another endpoint is used there is no need to wait. Without another one, the balancer waits.
+            if !classification.endpoint_at_fault {
+                sleep(ATTEMPTS.after(last.failures)).await;
+            }
+        }
+    }
+
+    /// Whether the call was not applied, and another cluster among the endpoints may serve it now or soon. After the alarm
+    /// CORRUPT, the call tries each endpoint once, and goes on only if it has met a standby.
+    fn may_have_moved(&self, failure: &Failure, last: &mut Attempt) -> bool {
+        if failure.is_refused_by_role() {
+            last.met_standby = true;
+            return true;
+        }
+        failure.is_refused_by_alarm()
+            && (last.met_standby
+                || (last.failures as usize) + 1 < self.balancer.reachable_endpoints())
+    }
+
+    /// The deadline passed during an attempt.
+    pub(super) fn deadline_passed(&self, last: &mut Attempt) -> Failure {
+        if !last.sent {
+            return last
+                .failure
+                .take()
+                .unwrap_or_else(|| self.timeout_failure());
+        }
+        if let (Some(auth), Some(connection)) = (&self.auth, &last.connection) {
+            auth.timed_out(connection);
+        }
+        if let Some(connection) = &last.connection
+            && connection.reads() == last.reads_before
+            && self.balancer.endpoints() > 1
+        {
+            // No data has arrived since the attempt began. Keepalive may need longer to be certain, but the next call
+            // should already use another endpoint.
+            self.balancer.eject(connection);
+        }
+        Failure::TimedOut { sent: true }
+    }
+}

@@ -1,0 +1,119 @@
+//! Gives each call the user's token: logs in when there is none, and again when a server rejects it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::HeaderValue;
+use keystead_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+
+use super::attempts::Attempt;
+use super::auth::{Auth, Token};
+use super::connection::Head;
+use super::{Channel, DrivenBy, Effect, Failure, frame, rpc};
+use crate::classification::Classification;
+
+/// How often a call requests a new token before it returns the server's refusal. Every change to users or roles
+/// invalidates all tokens at once.
+pub(crate) const RENEWALS: u32 = 4;
+
+impl Channel {
+    /// Adds the user's token and repeats the call with a new one if the server rejects it.
+    pub(super) async fn authorized(
+        &self,
+        mut head: Head,
+        effect: Effect,
+        message: &Bytes,
+        last: &mut Attempt,
+        login: &mut Attempt,
+    ) -> Result<Bytes, Failure> {
+        let mut renewals = 0;
+        loop {
+            let token = self.token(login).await?;
+            head.token = self.token_header(token.as_ref());
+            let failure = match self.attempts(&head, effect, message, last).await {
+                Ok(answer) => return Ok(answer),
+                Err(failure) => failure,
+            };
+            match token {
+                Some((auth, token))
+                    if renewals < RENEWALS && Classification::of(&failure, effect).stale_token =>
+                {
+                    auth.invalidate(&token);
+                    renewals += 1;
+                    last.sent = false;
+                }
+                _ => return Err(failure),
+            }
+        }
+    }
+
+    pub(super) fn token_header(&self, own: Option<&(Arc<Auth>, Token)>) -> Option<HeaderValue> {
+        own.map_or(&self.relayed_token, |(_, token)| &token.header)
+            .clone()
+    }
+
+    /// The token to send, if the client has a user. The first call that needs a token requests it. While that lasts,
+    /// `login` has its attempts.
+    pub(super) async fn token(
+        &self,
+        login: &mut Attempt,
+    ) -> Result<Option<(Arc<Auth>, Token)>, Failure> {
+        let Some(auth) = &self.auth else {
+            return Ok(None);
+        };
+        let with = |token| Some((auth.clone(), token));
+        if let Some(token) = auth.token() {
+            return Ok(with(token));
+        }
+        // A waiting thread does not take this lock, because it may be held up in the middle of a call.
+        let _renewal = match self.driven_by {
+            DrivenBy::Runtime => Some(auth.renewal.lock().await),
+            DrivenBy::WaitingThread => None,
+        };
+        if let Some(token) = auth.token() {
+            return Ok(with(token));
+        }
+        let header = self.authenticate(auth, login).await?;
+        *login = Attempt::default();
+        Ok(with(auth.store(header)))
+    }
+
+    /// Exchanges user and password for a token. `None` when the server has authentication disabled.
+    async fn authenticate(
+        &self,
+        auth: &Auth,
+        last: &mut Attempt,
+    ) -> Result<Option<HeaderValue>, Failure> {
+        let request = AuthenticateRequest {
+            name: auth.credentials.user.clone(),
+            password: auth.credentials.password.clone(),
+        };
+        let head = Head {
+            path: rpc::AUTHENTICATE.path,
+            requires_leader: true,
+            token: None,
+        };
+        let message = frame::encode(&request)?;
+        let effect = rpc::AUTHENTICATE.effect;
+        let answer = match self.attempts(&head, effect, &message, last).await {
+            Ok(answer) => answer,
+            Err(Failure::Status { message, .. }) if message.contains("is not enabled") => {
+                return Ok(None);
+            }
+            Err(Failure::Status { code, message }) => {
+                return Err(Failure::NoToken { code, message });
+            }
+            Err(failure) => return Err(failure),
+        };
+        if let Some(connection) = &last.connection {
+            auth.logged_in(connection);
+        }
+        let answer: AuthenticateResponse = frame::decode(answer)?;
+        // The header is not marked as sensitive, so that HPACK sends its value only once per connection.
+        HeaderValue::from_str(&answer.token).map(Some).map_err(|_| {
+            Failure::InvalidResponse(
+                "the server sent a token that is not a valid header value".to_owned(),
+            )
+        })
+    }
+}
