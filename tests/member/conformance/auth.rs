@@ -1,7 +1,7 @@
 //! Auth: users, roles and permissions, and how all other services enforce them.
 
+use keystead_proto::authpb::UserAddOptions;
 use keystead_proto::authpb::permission::Type;
-use keystead_proto::authpb::{Permission, UserAddOptions};
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::compare::{CompareResult, TargetUnion};
 use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -17,131 +17,10 @@ use super::requests::{
     FROM_KEY, compact, compare, delete, delete_range, everything, get, grant, op, put, range, txn,
     watch,
 };
-
-/// A low bcrypt cost makes the tests fast; they do not test password hashing.
-pub(super) const CHEAP: [&str; 2] = ["--bcrypt-cost", "4"];
-
-pub(super) fn user_add(name: &str, password: &str) -> AuthUserAddRequest {
-    AuthUserAddRequest {
-        name: name.to_owned(),
-        password: password.to_owned(),
-        ..Default::default()
-    }
-}
-
-pub(super) fn user_grant(user: &str, role: &str) -> AuthUserGrantRoleRequest {
-    AuthUserGrantRoleRequest {
-        user: user.to_owned(),
-        role: role.to_owned(),
-    }
-}
-
-pub(super) fn user_revoke(name: &str, role: &str) -> AuthUserRevokeRoleRequest {
-    AuthUserRevokeRoleRequest {
-        name: name.to_owned(),
-        role: role.to_owned(),
-    }
-}
-
-pub(super) fn user_get(name: &str) -> AuthUserGetRequest {
-    let name = name.to_owned();
-    AuthUserGetRequest { name }
-}
-
-pub(super) fn user_delete(name: &str) -> AuthUserDeleteRequest {
-    let name = name.to_owned();
-    AuthUserDeleteRequest { name }
-}
-
-pub(super) fn change_password(name: &str, password: &str) -> AuthUserChangePasswordRequest {
-    AuthUserChangePasswordRequest {
-        name: name.to_owned(),
-        password: password.to_owned(),
-        ..Default::default()
-    }
-}
-
-pub(super) fn role_add(name: &str) -> AuthRoleAddRequest {
-    let name = name.to_owned();
-    AuthRoleAddRequest { name }
-}
-
-pub(super) fn role_get(role: &str) -> AuthRoleGetRequest {
-    let role = role.to_owned();
-    AuthRoleGetRequest { role }
-}
-
-fn role_delete(role: &str) -> AuthRoleDeleteRequest {
-    let role = role.to_owned();
-    AuthRoleDeleteRequest { role }
-}
-
-pub(super) fn permit(
-    role: &str,
-    kind: Type,
-    key: &str,
-    range_end: &str,
-) -> AuthRoleGrantPermissionRequest {
-    AuthRoleGrantPermissionRequest {
-        name: role.to_owned(),
-        perm: Some(Permission {
-            perm_type: kind.into(),
-            key: key.to_owned().into(),
-            range_end: range_end.to_owned().into(),
-        }),
-    }
-}
-
-pub(super) fn forbid(role: &str, key: &str, range_end: &str) -> AuthRoleRevokePermissionRequest {
-    AuthRoleRevokePermissionRequest {
-        role: role.to_owned(),
-        key: key.to_owned().into(),
-        range_end: range_end.to_owned().into(),
-    }
-}
-
-pub(super) fn login(name: &str, password: &str) -> AuthenticateRequest {
-    AuthenticateRequest {
-        name: name.to_owned(),
-        password: password.to_owned(),
-    }
-}
-
-/// Logs in as a user and uses the new token for later calls.
-pub(super) async fn log_in(s: &mut Session, name: &str, password: &str) {
-    let answer = login(name, password).send(s.channel()).await;
-    let token = answer.map(|answer| answer.token);
-    s.note(format!(
-        "as {name}: {:?}",
-        token.as_ref().map(|token| !token.is_empty())
-    ));
-    s.set_token(token.ok());
-}
-
-/// Creates the users root and alice and enables authentication. Alice may read and write the keys from `a/` up to `c`,
-/// read below `r/`, write below `w/`, and read every key from `x` on.
-pub(super) async fn enable(s: &mut Session) {
-    for (name, password) in [("root", "rootpw"), ("alice", "alicepw")] {
-        s.call(user_add(name, password)).await.ok();
-    }
-    s.call(user_grant("root", "root")).await.ok();
-    s.call(role_add("clerk")).await.ok();
-    for (kind, key, range_end) in [
-        (Type::Readwrite, "a/", "a0"),
-        (Type::Readwrite, "a0", "b"),
-        (Type::Readwrite, "b", "c"),
-        (Type::Read, "r/", "r0"),
-        (Type::Write, "w/", "w0"),
-        (Type::Read, "x", FROM_KEY),
-    ] {
-        s.call(permit("clerk", kind, key, range_end)).await.ok();
-    }
-    s.call(user_grant("alice", "clerk")).await.ok();
-    for key in ["a/1", "a/2", "b/1", "r/1", "w/1", "z/1", "q/1"] {
-        s.call(put(key, "v")).await.ok();
-    }
-    s.call(AuthEnableRequest {}).await.ok();
-}
+use super::users::{
+    CHEAP, change_password, enable, forbid, log_in, login, note_code, permit, role_add,
+    role_delete, role_get, user_add, user_delete, user_get, user_grant, user_revoke,
+};
 
 #[tokio::test]
 async fn users_and_roles_can_be_added_changed_and_deleted() {
@@ -518,14 +397,6 @@ async fn operations(s: &mut Session) {
     note_code(s, "defragment", defragmented);
     let snapshot = snapshot(s.channel(), s.token()).await;
     note_code(s, "snapshot", snapshot);
-}
-
-/// Records only the code of an error, because the successful answers differ between two servers.
-pub(super) fn note_code<T>(s: &mut Session, call: &str, answer: Result<T, Status>) {
-    match answer {
-        Ok(_) => s.note(format!("{call}\n    => ok")),
-        Err(status) => s.refusal(call, &status),
-    }
 }
 
 /// Reads the first message of a snapshot.

@@ -7,8 +7,8 @@ use keystead_tests::{Session, on_both_with};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 
-use super::auth::CHEAP;
 use super::http::call_as;
+use super::users::CHEAP;
 
 /// Method, path and request.
 const CALLS: [(&str, &str, &str); 43] = [

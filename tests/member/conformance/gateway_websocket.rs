@@ -15,8 +15,8 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-use super::auth::CHEAP;
 use super::http::call_as;
+use super::users::CHEAP;
 
 /// The time limit of a message.
 const TIMEOUT: Duration = Duration::from_secs(60);

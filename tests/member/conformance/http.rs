@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::auth::CHEAP;
+use super::users::CHEAP;
 
 /// How long a server may take to close a connection.
 const TIMEOUT: Duration = Duration::from_secs(10);

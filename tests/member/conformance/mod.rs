@@ -27,5 +27,6 @@ mod start;
 mod tokens;
 mod traces;
 mod txn;
+mod users;
 mod watch;
 mod wire;

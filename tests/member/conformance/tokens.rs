@@ -11,11 +11,11 @@ use keystead_tests::{Cluster, Kind, Server, Session, Unary, keep_alive_as, on_bo
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::auth::{
+use super::requests::{FROM_KEY, get, grant, op, put, txn, watch};
+use super::users::{
     CHEAP, change_password, enable, forbid, log_in, login, note_code, permit, role_add, role_get,
     user_add, user_delete, user_get, user_grant, user_revoke,
 };
-use super::requests::{FROM_KEY, get, grant, op, put, txn, watch};
 
 /// A limit far above what any condition takes.
 const TIMEOUT: Duration = Duration::from_secs(60);
