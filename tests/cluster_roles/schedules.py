@@ -23,13 +23,17 @@ FIXED = {
         promote b before commit, undo a, heal b, until a ALARM, abort b, until a healthy, until b current,
         cut b, until c current, force b 0, pause 2, compact b, point c b, check
     """,
-    "force after an abort that has timed out": """
+    "force while an abort waits": """
         found a, follow b a, until b current,
-        promote b after commit, abort b, force b, heal b, pause 2, until a ROLE DEMOTED
+        promote b after commit, begin_abort b, force b, heal b, pause 2, until a ROLE DEMOTED
     """,
-    "force after an abort at etcd that has timed out": """
-        found a etcd, follow b a, until b current,
-        promote b after commit, abort b, force b, heal b, pause 2, until a ALARM
+    "force after an abort at etcd has timed out": """
+        found a etcd, follow b a, follow c a, until b current, until c current,
+        promote b after commit, abort b, force c, heal b, pause 2, until a ALARM
+    """,
+    "abort that reaches another cluster": """
+        found a, follow b a, follow c a, until b current, until c current,
+        promote b after commit, kill b, heal b, point b c, abort b, kill b, point b a, abort b, until a healthy
     """,
     "second move from etcd": """
         found a etcd, follow b a, follow c a, until b current, until c current,

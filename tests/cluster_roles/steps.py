@@ -145,6 +145,12 @@ class Steps:
             self._known[cluster].may_take_over = False
             self.world.counts["aborts"] += 1
 
+    def begin_abort(self, cluster: Cluster) -> None:
+        """Leaves the command waiting for a source that cannot be reached."""
+        self.world.machine.begin(cluster.command("standby", "abort"))
+        self.world.expect(lambda: cluster.status()["promotion"]["stage"] == "aborted", f"{cluster} does not abort")
+        self._known[cluster].may_take_over = False
+
     def demote(self, cluster: Cluster) -> None:
         self._tell(cluster.standby("demote"))
 

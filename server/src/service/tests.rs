@@ -8,6 +8,7 @@ mod lease;
 mod lock;
 mod maintenance;
 mod port;
+mod promotions;
 mod required_auth;
 mod standby;
 mod start;

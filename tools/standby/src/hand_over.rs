@@ -92,7 +92,8 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedO
 /// Lets the source continue. The standby must have stored that the promotion never finishes. Returns warnings.
 pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
     unless_promoted(member, async {
-        let status = member.source.status().await?;
+        // Another cluster would agree, and the standby would forget that its source is still stopped.
+        let status = member.check_source().await?;
         if status.is_etcd {
             fence::lower(&member.source, promotion.id).await?;
             return Ok(Vec::new());
@@ -114,8 +115,8 @@ async fn withdraw(member: &Member, promotion: Promotion) -> Result<(), Problem> 
     Ok(member.standby.forget_promotion(id).await?)
 }
 
-/// Runs a step that lets the source continue. It may wait for the source after its command has given up, and the
-/// operator may then force a promotion. From there on, the source must stay stopped.
+/// Runs a step that lets the source continue. While it waits for the source, an operator may force a promotion. From
+/// there on, the source must stay stopped.
 async fn unless_promoted<T>(
     member: &Member,
     step: impl Future<Output = Result<T, Problem>>,

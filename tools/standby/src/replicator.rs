@@ -11,6 +11,7 @@ use keystead_server::standby::{self, HandedOver, Report, Standby};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
 
 use crate::member::Member;
 use crate::problem::Problem;
@@ -85,15 +86,18 @@ impl SourceReplicator {
         Ok(Following { _stop: stop })
     }
 
-    /// Runs a part of a promotion on the replicator's thread.
+    /// Runs a part of a promotion on the replicator's thread. It ends with the returned future, so that it does not
+    /// change the source when nobody expects that any more.
     fn spawn<T: Send + 'static, F: Future<Output = Result<T, Problem>> + Send + 'static>(
         &self,
         part: impl FnOnce(Arc<Member>) -> F,
     ) -> BoxFuture<'_, Result<T, String>> {
-        let started = self.started.get();
-        let task = started.map(|(member, runtime)| runtime.spawn(part(member.clone())));
-        Box::pin(async {
-            let done = task.ok_or("the member is starting")?.await;
+        let mut task = JoinSet::new();
+        if let Some((member, runtime)) = self.started.get() {
+            task.spawn_on(part(member.clone()), runtime);
+        }
+        Box::pin(async move {
+            let done = task.join_next().await.ok_or("the member is starting")?;
             let done = done.map_err(|_| "the member is stopping")?;
             done.map_err(|problem| problem.to_string())
         })

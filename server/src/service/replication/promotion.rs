@@ -15,6 +15,8 @@ const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are
                            `keystead standby demote` there";
 const SOURCE_MAY_RUN: &str =
     "if the other cluster runs or returns, there are two primaries; keep clients away from it";
+const OVERTAKEN: &str = "another command has promoted the cluster meanwhile; if it used --force, the source's last \
+                         writes may be lost, and there may be two primaries";
 const OLDER_MEMBERS: &str = "a member runs an older release, so the leases from before the promotion can still be renewed; \
                              revoke them";
 
@@ -50,8 +52,7 @@ pub(super) async fn promote(
         }
         Role::Standby => match take_over(member, replicator(member)?).await {
             Ok(handed_over) => done = handed_over,
-            // Another request has finished the promotion.
-            Err(_) if member.role() == Role::Primary => {}
+            Err(_) if member.role() == Role::Primary => done.warnings.push(OVERTAKEN.to_owned()),
             Err(status) => return Err(status),
         },
     }
@@ -78,14 +79,7 @@ async fn take_over(
     let promotion = promotion.ok_or(Refusal::Conflict(Conflict::Ended))?;
     let warnings = match replicator.prepare(promotion.clone()).await {
         Ok(warnings) => warnings,
-        Err(cause) if promotion.stage() == Stage::Checking => {
-            // If this fails too, the next promotion continues this one.
-            advance(member, &promotion, Stage::Aborted).await.ok();
-            return Err(refused(format!(
-                "the promotion did not begin, and the source was not changed: {cause}"
-            )));
-        }
-        Err(cause) => return Err(unfinished(member, &cause)),
+        Err(cause) => return Err(give_up(member, &promotion, &cause).await),
     };
     advance(member, &promotion, Stage::Begun).await?;
     let id = promotion.id;
@@ -98,6 +92,20 @@ async fn take_over(
     };
     member.step(Step::TakeOver(take_over)).await?;
     Ok(handed_over)
+}
+
+/// Ends a promotion whose checks have failed, unless it has begun. Another request may have begun it during the checks.
+async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> GrpcStatus {
+    if stage(member) == Some(Stage::Checking) {
+        // If this fails too, the next promotion continues this one.
+        advance(member, promotion, Stage::Aborted).await.ok();
+        if !has_begun(member) {
+            return refused(format!(
+                "the promotion did not begin, and the source was not changed: {cause}"
+            ));
+        }
+    }
+    unfinished(member, cause)
 }
 
 /// Promotes without the source. Returns the warnings.
@@ -127,9 +135,7 @@ fn two_primaries(member: &LocalMember) -> String {
         );
     }
     // A promotion may have stopped the source since it last answered.
-    let promotion = member.reader.lineage().promotion.clone();
-    let is_untouched = promotion.is_none_or(|it| it.stage() == Stage::Checking);
-    match (standing.report.source_is_primary && is_untouched) || standing.two_primaries {
+    match (standing.report.source_is_primary && !has_begun(member)) || standing.two_primaries {
         true => SOURCE_RUNS.to_owned(),
         false => SOURCE_MAY_RUN.to_owned(),
     }
@@ -180,14 +186,19 @@ fn replicator(member: &LocalMember) -> Result<&dyn Replicator, GrpcStatus> {
     })
 }
 
+/// The stage of the cluster's promotion, if it has one.
+fn stage(member: &LocalMember) -> Option<Stage> {
+    let lineage = member.reader.lineage();
+    lineage.promotion.as_ref().map(Promotion::stage)
+}
+
+/// Whether the cluster has a promotion for which its source may be stopped.
+fn has_begun(member: &LocalMember) -> bool {
+    stage(member).is_some_and(|it| it != Stage::Checking)
+}
+
 fn unfinished(member: &LocalMember, cause: &str) -> GrpcStatus {
-    match member
-        .reader
-        .lineage()
-        .promotion
-        .as_ref()
-        .map(Promotion::stage)
-    {
+    match stage(member) {
         Some(Stage::Begun) => refused(format!(
             "the promotion did not finish, and the source may be stopped; repeat it, or let the source continue with \
              `keystead standby abort`. The cause: {cause}"

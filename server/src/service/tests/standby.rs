@@ -51,7 +51,7 @@ impl Replicator for Scripted {
     }
 }
 
-fn run(test: impl Future<Output = ()>) {
+pub(super) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
@@ -69,7 +69,7 @@ fn handle(running: &Running) -> Standby {
     running.member.as_ref().expect("the member runs").standby()
 }
 
-async fn load(standby: &Running, source: &Running) -> Result<(), StandbyError> {
+pub(super) async fn load(standby: &Running, source: &Running) -> Result<(), StandbyError> {
     let (client, request) = (source.client().await, SnapshotRequest {});
     let parts = client.streamed::<SnapshotResponse>("/etcdserverpb.Maintenance/Snapshot", &request);
     let parts = parts
@@ -125,7 +125,7 @@ async fn role(client: &Client) -> Role {
     status.await.expect("a status").role()
 }
 
-async fn promote(client: &Client, bump: Option<u64>) -> Result<PromoteResponse, Ended> {
+pub(super) async fn promote(client: &Client, bump: Option<u64>) -> Result<PromoteResponse, Ended> {
     let request = PromoteRequest {
         force: bump.is_some(),
         bump_revision: bump.unwrap_or(0),
