@@ -119,7 +119,7 @@ impl Channel {
                 || (last.failures as usize) + 1 < self.balancer.reachable_endpoints())
     }
 
-    /// The deadline passed during an attempt.
+    /// The failure of a call whose deadline passed during an attempt. Ejects an endpoint that has sent nothing since.
     pub(super) fn deadline_passed(&self, last: &mut Attempt) -> Failure {
         if !last.sent {
             return last

@@ -92,7 +92,7 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedO
 /// Lets the source continue. The standby must have stored that the promotion never finishes. Returns warnings.
 pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
     unless_promoted(member, async {
-        // Another cluster would agree, and the standby would forget that its source is still stopped.
+        // A wrong cluster would accept the abort too, and the standby would forget that its source is still stopped.
         let status = member.check_source().await?;
         if status.is_etcd {
             fence::lower(&member.source, promotion.id).await?;

@@ -86,8 +86,8 @@ impl SourceReplicator {
         Ok(Following { _stop: stop })
     }
 
-    /// Runs a part of a promotion on the replicator's thread. It ends with the returned future, so that it does not
-    /// change the source when nobody expects that any more.
+    /// Runs a part of a promotion on the replicator's thread. Dropping the returned future cancels the task, so an
+    /// abort whose command has ended sends the source no further request.
     fn spawn<T: Send + 'static, F: Future<Output = Result<T, Problem>> + Send + 'static>(
         &self,
         part: impl FnOnce(Arc<Member>) -> F,
