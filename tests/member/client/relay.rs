@@ -106,6 +106,7 @@ async fn carry_connection(near: TcpStream, target: SocketAddr, modes: watch::Rec
 }
 
 /// Forwards bytes in one direction until a side closes the connection. Drops them in the modes `swallowing`.
+/// TCP leaves no gaps, so the first bytes after such a loss break the connection.
 async fn carry(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
@@ -113,6 +114,7 @@ async fn carry(
     swallowing: &[Mode],
 ) {
     let mut buffer = vec![0; 64 << 10];
+    let mut has_gap = false;
     loop {
         let read = from.read(&mut buffer).await.unwrap_or(0);
         if swallowing.contains(&modes.borrow()) {
@@ -120,9 +122,10 @@ async fn carry(
             if read == 0 {
                 std::future::pending::<()>().await;
             }
+            has_gap = true;
             continue;
         }
-        if read == 0 || to.write_all(&buffer[..read]).await.is_err() {
+        if read == 0 || has_gap || to.write_all(&buffer[..read]).await.is_err() {
             return;
         }
     }

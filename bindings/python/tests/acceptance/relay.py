@@ -1,5 +1,5 @@
-"""A TCP relay between a client and a member. It can swallow all bytes or close every connection, so that the client
-sees a network failure while the member keeps running.
+"""A TCP relay between a client and a member. It can hold or swallow all bytes or close every connection, so that the
+client sees a network failure while the member keeps running.
 """
 
 from __future__ import annotations
@@ -17,6 +17,9 @@ class Mode(enum.Enum):
     """What the relay does with bytes and connections."""
 
     OPEN = enum.auto()
+    # The bytes arrive when the relay is open again, as after a short outage.
+    HOLD = enum.auto()
+    # TCP leaves no gaps, so a connection that has lost bytes breaks when the open relay gets its next ones.
     SWALLOW = enum.auto()
     CUT = enum.auto()
 
@@ -32,6 +35,7 @@ class Relay:
         self._listener = socket.create_server(("127.0.0.1", 0))
         self._wake, self._woken = socket.socketpair()
         self._others: dict[socket.socket, socket.socket] = {}
+        self._with_gaps: set[socket.socket] = set()
         self._thread = threading.Thread(target=self._carry, daemon=True)
 
     @property
@@ -64,13 +68,16 @@ class Relay:
     def _carry(self) -> None:
         while True:
             for key, _ in self._selector.select():
-                if key.fileobj is self._woken:
+                # Holding is waiting for the next mode.
+                if key.fileobj is self._woken or self._mode is Mode.HOLD:
                     if not self._woken.recv(1024):
                         return
                     if self._mode is Mode.CUT:
                         while self._others:
                             self._close(next(iter(self._others)))
-                elif key.fileobj is self._listener:
+                    # The other keys are out of date, and a read from one of them might block.
+                    break
+                if key.fileobj is self._listener:
                     self._take(self._listener.accept()[0])
                 elif isinstance(key.fileobj, socket.socket):
                     self._carry_once(key.fileobj)
@@ -96,11 +103,12 @@ class Relay:
         try:
             read = here.recv(1 << 16)
             if self._mode is Mode.SWALLOW:
+                self._with_gaps |= {here, there}
                 if not read:
                     # Do not pass the end of the connection on either, so that the other side notices nothing.
                     self._selector.unregister(here)
                 return
-            if read:
+            if read and here not in self._with_gaps:
                 there.sendall(read)
                 return
         except OSError:
@@ -111,6 +119,7 @@ class Relay:
         for side in (here, self._others.pop(here, None)):
             if side is not None:
                 self._others.pop(side, None)
+                self._with_gaps.discard(side)
                 with contextlib.suppress(KeyError):
                     self._selector.unregister(side)
                 side.close()
