@@ -94,7 +94,7 @@ class Round:
         self._until = max(self._until, time.monotonic() + secs)
 
     def _mode(self) -> Mode:
-        return self._chance.choice([Mode.CUT, Mode.SWALLOW])
+        return self._chance.choice([Mode.CUT, Mode.SWALLOW, Mode.HOLD])
 
     def finish(self) -> None:
         self._holder.finish()
