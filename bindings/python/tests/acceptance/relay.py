@@ -19,7 +19,7 @@ class Mode(enum.Enum):
     OPEN = enum.auto()
     # The bytes arrive when the relay is open again, as after a short outage.
     HOLD = enum.auto()
-    # TCP leaves no gaps, so a connection that has lost bytes breaks when the open relay gets its next ones.
+    # The bytes are lost. TCP leaves no gaps, so the first bytes after the outage break their connection.
     SWALLOW = enum.auto()
     CUT = enum.auto()
 
@@ -68,14 +68,14 @@ class Relay:
     def _carry(self) -> None:
         while True:
             for key, _ in self._selector.select():
-                # Holding is waiting for the next mode.
+                # A relay that holds bytes reads no connection. It blocks here until `set` is called.
                 if key.fileobj is self._woken or self._mode is Mode.HOLD:
                     if not self._woken.recv(1024):
                         return
                     if self._mode is Mode.CUT:
                         while self._others:
                             self._close(next(iter(self._others)))
-                    # The other keys are out of date, and a read from one of them might block.
+                    # Select again: sockets may have been closed, or the wake-up already read.
                     break
                 if key.fileobj is self._listener:
                     self._take(self._listener.accept()[0])
