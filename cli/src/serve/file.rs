@@ -135,7 +135,9 @@ pub fn read(path: &str) -> Result<Given, Refusal> {
 
 fn parse(text: &str) -> Result<Given, Refusal> {
     let mut given = Given::new(TABLE);
-    match yaml::parse(text)? {
+    let (root, warnings) = yaml::parse(text)?;
+    given.warnings.extend(warnings);
+    match root {
         Value::Null => {}
         Value::Object(options) => take_all(&mut given, options)?,
         _ => return Err("not a map of options".to_owned().into()),
@@ -433,6 +435,13 @@ mod tests {
     fn unknown_keys_cause_warnings_and_an_empty_file_is_valid() {
         let text = "no-such-option: 5\nclient-transport-security: {nope: 5}\nvv: 1\nversion: true";
         assert_eq!(parse(text).expect("valid").warnings.len(), 4);
+        let tagged = parse("name: m1\ndata-dir: !data dir")
+            .expect("valid")
+            .warnings;
+        assert!(
+            matches!(&tagged[..], [it] if it.contains("line 2")),
+            "{tagged:?}"
+        );
         assert!(parse("").expect("valid").warnings.is_empty());
     }
 }

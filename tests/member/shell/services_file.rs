@@ -70,7 +70,7 @@ async fn a_reload_touches_only_what_has_changed_and_a_mistake_nothing() {
     );
     running.send(Signal::HUP);
     running
-        .reports("my services.yaml:4: services[1]: unknown field `adress`")
+        .reports("my services.yaml:4: unknown field `adress`")
         .await;
     assert_eq!(
         run(&server, "resolve svc/db --tag replica").await.1,

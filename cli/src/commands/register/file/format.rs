@@ -1,7 +1,7 @@
 //! The format of the file of services. Its keys are named after the options of `register`.
 
 use std::collections::BTreeMap;
-use std::fmt;
+use std::fmt::{self, Display};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -11,7 +11,6 @@ use serde::de::{DeserializeSeed, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use super::located::{self, Map};
 use crate::commands::register::checks::{Test, Timing, combine};
 use crate::commands::register::values;
 
@@ -35,7 +34,7 @@ struct File {
 struct Services(Entries);
 
 #[derive(Deserialize, PartialEq)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", expecting = "a map")]
 pub(super) struct Fields {
     #[serde(deserialize_with = "name")]
     name: String,
@@ -59,13 +58,23 @@ pub(super) struct Fields {
     success_threshold: Option<u32>,
 }
 
+/// A weight is a number however it is written. Of other fields, only the spelling says whether they are one.
+#[derive(Deserialize)]
+#[serde(expecting = "a map")]
+struct Metadata {
+    #[serde(default, deserialize_with = "weight")]
+    weight: Option<f64>,
+    #[serde(flatten)]
+    others: serde_json::Map<String, Value>,
+}
+
 struct CheckEntry {
     fields: CheckFields,
     test: Test,
 }
 
 #[derive(Deserialize, PartialEq)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", expecting = "a map")]
 struct CheckFields {
     url: Option<String>,
     #[serde(default)]
@@ -83,21 +92,9 @@ struct CheckFields {
 /// # Errors
 /// The first mistake, as `LINE: WHAT`.
 pub(super) fn parse(text: &str) -> Result<Entries, String> {
-    let parsed = yaml_serde::from_str::<File>(text);
-    parsed.map(|file| file.services.0).map_err(|error| {
-        let message = error.to_string();
-        let Some(place) = error.location() else {
-            return format!("1: {message}");
-        };
-        let (line, column) = (place.line(), place.column());
-        let message = message.replacen(&format!(" at line {line} column {column}"), "", 1);
-        // They look like spaces, and come with text that was copied from a web page.
-        let hint = match text.contains('\u{a0}') {
-            true => "; the file has no-break spaces, which must be replaced by spaces",
-            false => "",
-        };
-        format!("{line}: {message}{hint}")
-    })
+    let parsed = keystead_yaml::from_str::<File>(text);
+    let parsed = parsed.map_err(|error| format!("{}: {}", error.line, error.message))?;
+    Ok(parsed.services.0)
 }
 
 impl<'de> Deserialize<'de> for Services {
@@ -119,22 +116,25 @@ impl<'de> Visitor<'de> for Services {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Services, A::Error> {
-        while list
-            .next_element_seed(Map::new(|fields| self.add(fields)))?
-            .is_some()
-        {}
+        while list.next_element_seed(&mut self)?.is_some() {}
         Ok(self)
     }
 }
 
-impl Services {
-    fn add(&mut self, fields: Fields) -> Result<(), String> {
+/// Reads one more entry. An error in here gets the line of that entry.
+impl<'de> DeserializeSeed<'de> for &mut Services {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
+        let fields = Fields::deserialize(from)?;
         let (name, address) = (fields.name.clone(), fields.address.clone());
-        if self.0.contains_key(&(name.clone(), address.clone())) {
-            return Err(format!("{address} of {name} is listed twice"));
+        let entry = Entry::new(fields).map_err(Error::custom)?;
+        match self.0.insert((name.clone(), address.clone()), entry) {
+            Some(_) => Err(Error::custom(format!(
+                "{address} of {name} is listed twice"
+            ))),
+            None => Ok(()),
         }
-        self.0.insert((name, address), Entry::new(fields)?);
-        Ok(())
     }
 }
 
@@ -167,8 +167,9 @@ impl Entry {
 
 impl<'de> Deserialize<'de> for CheckEntry {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<CheckEntry, D::Error> {
-        let build = |fields: CheckFields| fields.test().map(|test| CheckEntry { fields, test });
-        Map::new(build).deserialize(from)
+        let fields = CheckFields::deserialize(from)?;
+        let test = fields.test().map_err(Error::custom)?;
+        Ok(CheckEntry { fields, test })
     }
 }
 
@@ -215,32 +216,53 @@ impl CheckFields {
 }
 
 fn name<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    located::text(from, values::service)
+    parsed(from, values::service)
 }
 
 /// A warning would get lost in a service's log, so a doubtful address is a mistake too.
 fn address<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    located::text(from, |text| match values::judge_address(text) {
+    parsed(from, |text| match values::judge_address(text) {
         Err(bad) if !text.is_empty() => Err(format!("{text} {}", bad.why)),
         _ => values::word(text).map_err(str::to_owned),
     })
 }
 
 fn metadata<'de, D: Deserializer<'de>>(from: D) -> Result<Value, D::Error> {
-    let build = |map: serde_json::Map<String, Value>| Ok(values::metadata(map.into())?);
-    Map::new(build).deserialize(from)
+    let Metadata { weight, mut others } = Metadata::deserialize(from)?;
+    if let Some(weight) = weight {
+        let whole = Some(weight as u64).filter(|whole| *whole as f64 == weight);
+        others.insert(
+            "weight".to_owned(),
+            whole.map_or(weight.into(), Value::from),
+        );
+    }
+    values::metadata(others.into()).map_err(Error::custom)
+}
+
+fn weight<'de, D: Deserializer<'de>>(from: D) -> Result<Option<f64>, D::Error> {
+    f64::deserialize(from)
+        .map(Some)
+        .map_err(|_| Error::custom("it must be a number"))
 }
 
 fn ttl<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-    located::text(from, values::ttl).map(Some)
+    parsed(from, values::ttl).map(Some)
 }
 
 fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-    located::text(from, values::time).map(Some)
+    parsed(from, values::time).map(Some)
 }
 
 fn count<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
-    located::text(from, values::count).map(Some)
+    parsed(from, values::count).map(Some)
+}
+
+/// Parses the text that the file has for a single value.
+fn parsed<'de, D: Deserializer<'de>, T, E: Display>(
+    from: D,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<T, D::Error> {
+    parse(&String::deserialize(from)?).map_err(Error::custom)
 }
 
 #[cfg(test)]
@@ -260,11 +282,14 @@ mod tests {
             (
                 "  metadata: {weight: heavy}",
                 6,
-                "`weight` must be a number",
+                "weight: it must be a number",
             ),
+            ("  metadata: {weight: -1}", 6, "`weight` must be a number"),
+            ("  metadata:\n    version: 1.10", 7, "\"1.10\" for a string"),
+            ("  checks:\n  - command: ! test -e paused", 7, "in quotes"),
             ("  check-interval: 5", 6, "with its unit"),
             ("  check-interval: 5s", 4, "no `checks`"),
-            ("  address: a:2", 4, "duplicate field `address`"),
+            ("  address: a:2", 6, "`address` occurs twice"),
             (
                 "  checks:\n  - url: tcp://a:1\n  - url: /health",
                 8,
@@ -318,6 +343,20 @@ mod tests {
         let api = &entries[&("api".to_owned(), "a:1".to_owned())];
         let expected = json!({"tags": ["1.10", "no", "007"], "weight": 2});
         assert_eq!(api.register.endpoint.metadata, expected);
+    }
+
+    #[test]
+    fn entries_and_metadata_can_be_merged() {
+        let text = "services:
+            - &first {name: api, address: 'a:1', ttl: 5, metadata: &common {zone: a, weight: 0.50}}
+            - {address: 'b:1', <<: *first, metadata: {<<: *common, zone: b}}";
+        let entries = parse(text).expect("it is valid");
+        let second = &entries[&("api".to_owned(), "b:1".to_owned())].register;
+        assert_eq!(second.ttl, Duration::from_secs(5));
+        assert_eq!(
+            second.endpoint.metadata,
+            json!({"zone": "b", "weight": 0.5})
+        );
     }
 
     #[test]

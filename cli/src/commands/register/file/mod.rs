@@ -1,9 +1,8 @@
 //! `register --file`: keeps all endpoints of a YAML file registered, and follows the file.
 //!
-//! `source` reads the file and `format` parses it, with the lines that `located` finds. `roster` has the registrations.
+//! `source` reads the file and `format` parses it. `roster` has the registrations.
 
 mod format;
-mod located;
 mod roster;
 mod source;
 

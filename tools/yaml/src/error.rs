@@ -1,0 +1,64 @@
+//! A mistake in a file, before and after its line is known.
+
+use std::fmt::Display;
+
+/// A mistake in a file.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {message}")]
+pub struct Error {
+    /// The line, counted from 1.
+    pub line: usize,
+    /// What is wrong.
+    pub message: String,
+}
+
+impl Error {
+    /// Converts an error of the parser.
+    pub(crate) fn of_parser(text: &str, error: &yaml_serde::Error) -> Error {
+        let place = error.location();
+        let (line, column) = place.map_or((1, 1), |it| (it.line(), it.column()));
+        let place = format!(" at line {line} column {column}");
+        Error::new(text, line, error.to_string().replacen(&place, "", 1))
+    }
+
+    pub(crate) fn new(text: &str, line: usize, mut message: String) -> Error {
+        // They look like spaces, and come with text that was copied from a web page.
+        if text.contains('\u{a0}') {
+            message += "; the file has no-break spaces, which must be replaced by spaces";
+        }
+        Error { line, message }
+    }
+}
+
+/// A mistake whose line has not been looked up yet.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct Mistake {
+    /// The index of its node in the order of the file.
+    pub position: Option<usize>,
+    pub message: String,
+}
+
+impl Mistake {
+    pub(crate) fn new(position: usize, message: impl Into<String>) -> Mistake {
+        Mistake {
+            position: Some(position),
+            message: message.into(),
+        }
+    }
+
+    /// Attributes the mistake to a node, unless a node inside that one has caused it.
+    pub(crate) fn at(mut self, position: usize) -> Mistake {
+        self.position.get_or_insert(position);
+        self
+    }
+}
+
+impl serde::de::Error for Mistake {
+    fn custom<T: Display>(message: T) -> Mistake {
+        Mistake {
+            position: None,
+            message: message.to_string(),
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Reads the YAML that people write: the services file, a file to import and a member's configuration.
+//!
+//! The parser is yaml_serde, a port of libyaml like etcd's. On its own it drops tags, ignores the merge key and forgets
+//! how a number was written. This crate adds the missing steps:
+//!
+//! ```text
+//! text ──scan──► the type of each node ──tree──► nodes with their text, maps merged ──deserializer──► the caller's type
+//! ```
+
+mod deserializer;
+mod error;
+mod scan;
+mod tree;
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+pub use error::Error;
+use tree::{Dialect, Document};
+
+/// The warnings of one file. Finding the line of each takes another pass over the text.
+const MAX_WARNINGS: usize = 10;
+
+/// Reads one document of YAML 1.2, with aliases and merge keys.
+///
+/// Where `T` expects a string, a scalar is the text that the file has. Where `T` takes any type, a number must be
+/// written as JSON would write it, because `1.10` is more often a version than the number 1.1.
+///
+/// # Errors
+/// The text is not YAML or does not fit `T`. A tag, a duplicate key and a second document are errors too, because a part
+/// of the file would be ignored.
+pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
+    let Document { root, ignored } = Document::parse(text, Dialect::Standard)?;
+    let read = match ignored.into_iter().next() {
+        Some(mistake) => Err(mistake),
+        None => T::deserialize(&root).map_err(|mistake| mistake.at(root.position)),
+    };
+    read.map_err(|mistake| scan::locate(text, mistake))
+}
+
+/// Reads a document as etcd reads its configuration file, and returns a warning for each part that etcd ignores.
+///
+/// # Errors
+/// The text is not YAML, or has a number that is not finite.
+pub fn from_str_like_etcd(text: &str) -> Result<(Value, Vec<Error>), Error> {
+    let Document { root, ignored } = Document::parse(text, Dialect::Etcd)?;
+    let locate = |mistake| scan::locate(text, mistake);
+    let warnings = ignored.into_iter().take(MAX_WARNINGS).map(locate);
+    Ok((root.into_json().map_err(locate)?, warnings.collect()))
+}
