@@ -29,10 +29,8 @@ pub(super) struct Fields {
 impl Fields {
     /// Reads a text in lower case.
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        // JavaScript appends the zone's name, and Go its monotonic clock.
-        let end = [" (", " m="].iter().filter_map(|it| text.find(it)).min();
         let mut fields = Self::default();
-        for word in separated(&text[..end.unwrap_or(text.len())]).split_whitespace() {
+        for word in separated(without_zone_name(text)).split_whitespace() {
             fields.word(word).ok_or(FORMS)?;
         }
         if fields.may_be_swapped {
@@ -46,7 +44,12 @@ impl Fields {
 
     fn word(&mut self, word: &str) -> Option<()> {
         if let Some(offset) = zones::offset(word) {
-            return set(&mut self.offset, offset);
+            // `UTC +01:00` is one offset, and Go prints the offset twice for a zone without an abbreviation.
+            self.zone.take_if(|zone| zone.is_base_of_offsets());
+            return (*self.offset.get_or_insert(offset) == offset).then_some(());
+        }
+        if is_monotonic_clock(word) {
+            return Some(());
         }
         if word.starts_with(|it: char| it.is_ascii_digit()) {
             return self.numeric(word);
@@ -132,12 +135,15 @@ impl Fields {
         }
     }
 
-    /// The point in time. The defaults are today, midnight and the zone of `now`.
+    /// The point in time. The defaults are the zone of `now`, today in the text's zone, and midnight.
     pub(super) fn time<Zone: TimeZone>(
         &self,
         now: &DateTime<Zone>,
     ) -> Result<DateTime<Utc>, String> {
-        let date = self.whole_date(now.date_naive()).ok_or(FORMS)?;
+        let here = now.offset().fix();
+        let there = self.offset(Some(here)).ok().flatten();
+        let today = now.with_timezone(&there.unwrap_or(here));
+        let date = self.whole_date(today.date_naive()).ok_or(FORMS)?;
         if self.weekday.is_some_and(|it| it != date.weekday()) {
             return Err(format!("{date} is a {}", date.weekday()));
         }
@@ -145,13 +151,23 @@ impl Fields {
         let local = now.timezone().offset_from_local_datetime(&time);
         let local = local.map(|offset| offset.fix());
         let unclear = "the local clock skips or repeats this time: add the offset, such as +01:00";
-        let offset = match (self.offset, self.zone) {
-            (Some(offset), _) => offset,
-            (None, Some(zone)) => zone.offset(local.earliest())?,
-            (None, None) => local.single().ok_or(unclear)?,
-        };
+        let offset = self
+            .offset(local.earliest())?
+            .or(local.single())
+            .ok_or(unclear)?;
         let time = offset.from_local_datetime(&time).single().ok_or(FORMS)?;
         Ok(time.to_utc())
+    }
+
+    /// The offset that the text gives. `local` decides between the meanings of an abbreviation.
+    fn offset(&self, local: Option<FixedOffset>) -> Result<Option<FixedOffset>, String> {
+        match (self.offset, self.zone) {
+            (Some(offset), Some(zone)) if zone.offset(Some(offset)) != Ok(offset) => {
+                Err(format!("the time zone contradicts the offset {offset}"))
+            }
+            (None, Some(zone)) => zone.offset(local).map(Some),
+            (offset, _) => Ok(offset),
+        }
     }
 
     /// A date without a year, as in the system's log, is the last one of that name.
@@ -165,7 +181,7 @@ impl Fields {
             (_, _, Some(_)) => None,
             (Some(year), _, None) => on(year.try_into().ok()?),
             (None, Some(_), None) => {
-                // The text's zone may be a day ahead.
+                // A log's zone may be a day ahead.
                 let tomorrow = today.succ_opt()?;
                 let this_year = on(tomorrow.year()).filter(|date| *date <= tomorrow);
                 this_year.or_else(|| on(tomorrow.year() - 1))
@@ -180,6 +196,30 @@ impl Fields {
         let clock = self.clock.filter(|it| (1..=12).contains(&it.hour()))?;
         clock.with_hour(clock.hour() % 12 + 12 * u32::from(is_afternoon))
     }
+}
+
+/// JavaScript spells out the zone after its offset, in the user's language: `GMT+0100 (Central European Time)`.
+/// Mail does so in English: `-0500 (Eastern Standard Time)`.
+fn without_zone_name(text: &str) -> &str {
+    let Some((rest, name)) = text.strip_suffix(')').and_then(|it| it.split_once(" (")) else {
+        return text;
+    };
+    let last_word = rest.rsplit(' ').next().unwrap_or_default();
+    let follows_offset = (last_word.starts_with("gmt") || name.ends_with(" time"))
+        && zones::offset(last_word).is_some();
+    let is_prose =
+        !name.contains(|it: char| it.is_ascii_digit()) && Abbreviation::find(name).is_none();
+    if follows_offset && is_prose {
+        rest
+    } else {
+        text
+    }
+}
+
+/// Go appends the age of its process, such as `m=+0.000123`.
+fn is_monotonic_clock(word: &str) -> bool {
+    word.strip_prefix("m=")
+        .is_some_and(|age| age.parse::<f64>().is_ok())
 }
 
 /// Puts spaces between the parts that ISO 8601 and web servers join, and a dot before a fraction.
@@ -197,7 +237,7 @@ fn separated(text: &str) -> String {
             {
                 ' '
             }
-            (',', _) => ' ',
+            (',' | '(' | ')', _) => ' ',
             (letter, _) => letter,
         }
     };
@@ -219,5 +259,6 @@ pub(super) fn number(digits: &str) -> Option<u32> {
 
 /// Parses the digits after a decimal point, which may be none.
 pub(super) fn nanos(fraction: &str) -> Option<u32> {
-    number(format!("{fraction:0<9}").get(..9)?)
+    let has_only_digits = fraction.bytes().all(|it| it.is_ascii_digit());
+    number(format!("{fraction:0<9}").get(..9)?).filter(|_| has_only_digits)
 }

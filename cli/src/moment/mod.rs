@@ -50,7 +50,16 @@ fn parse_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Moment, 
 }
 
 fn before<Zone: TimeZone>(now: &DateTime<Zone>, age: &str) -> Option<DateTime<Utc>> {
-    let mut age = age.replace(' ', "");
+    // Without its space, `1 2m` would be twelve minutes.
+    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
+    let words = Vec::from_iter(age.split_whitespace());
+    if words
+        .windows(2)
+        .any(|it| it[0].ends_with(is_numeric) && it[1].starts_with(is_numeric))
+    {
+        return None;
+    }
+    let mut age = words.concat();
     for unit in ["second", "sec", "minute", "min", "hour", "day"] {
         age = age
             .replace(&format!("{unit}s"), unit)
@@ -74,7 +83,68 @@ fn unix_time(text: &str) -> Option<DateTime<Utc>> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+    use proptest::sample::{Index, select};
+
     use super::*;
+
+    /// Forms with a date and a time of day to the second. `ZONE` stands for one of [`ZONE_FORMS`].
+    const TIME_FORMS: &[&str] = &[
+        "%F %T ZONE",
+        "%FT%T%.3f ZONE",
+        "%a %b %e %T ZONE %Y",
+        "%a, %d %b %Y %T ZONE",
+        "%B %d, %Y, %I:%M:%S %p ZONE",
+        "[%d/%b/%Y:%T ZONE]",
+        "%d.%m.%Y %T ZONE",
+    ];
+    const ZONE_FORMS: &[&str] = &[
+        "%z",
+        "%:z",
+        "GMT%z",
+        "UTC%:z",
+        "UTC %:z",
+        "(UTC%:z)",
+        "(GMT %:z)",
+        "(%z)",
+        "%z %z",
+    ];
+
+    fn instant() -> impl Strategy<Value = DateTime<FixedOffset>> {
+        (0..4_000_000_000_i64, -48..=56).prop_map(|(secs, quarter_hours)| {
+            let zone = FixedOffset::east_opt(quarter_hours * 900).expect("a real offset");
+            zone.timestamp_opt(secs, 0)
+                .single()
+                .expect("a fixed offset has no gaps")
+        })
+    }
+
+    fn spelled() -> impl Strategy<Value = (DateTime<FixedOffset>, String)> {
+        (instant(), select(TIME_FORMS), select(ZONE_FORMS)).prop_map(|(time, form, zone)| {
+            (time, time.format(&form.replace("ZONE", zone)).to_string())
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn a_time_with_a_zone_means_the_same_everywhere((time, text) in spelled(), now in instant()) {
+            prop_assert_eq!(parse_at(&text, &now).map(|it| it.time), Ok(time.to_utc()));
+        }
+
+        #[test]
+        fn no_word_is_ignored(
+            (time, text) in spelled(),
+            word in select(&["soon", "(soon)", "(Europe/Berlin)", "m=soon", "(+15:00)", "(10:00)", "7", "(yesterday)"][..]),
+            place in any::<Index>(),
+        ) {
+            let mut words = Vec::from_iter(text.split_whitespace());
+            // Only what follows JavaScript's offset in parentheses is taken for the name of the zone.
+            let places = words.len() + usize::from(!text.contains(" GMT"));
+            words.insert(place.index(places), word);
+            let text = words.join(" ");
+            prop_assert!(parse_at(&text, &time).is_err(), "{}", text);
+        }
+    }
 
     #[test]
     fn times_are_read_as_people_type_them() {
@@ -88,6 +158,9 @@ mod tests {
             ("2026-01-01T10:00", "2026-01-01 08:00:00 UTC"),
             ("2026-01-01", "2025-12-31 22:00:00 UTC"),
             ("14:30", "2026-01-02 12:30:00 UTC"),
+            ("2026-01-01 10:00:00 (UTC)", "2026-01-01 10:00:00 UTC"),
+            ("2026-01-01 10:00:00(CET)", "2026-01-01 09:00:00 UTC"),
+            ("01:00 NZDT", "2026-01-02 12:00:00 UTC"),
             ("10m ago", "2026-01-02 12:54:05 UTC"),
             ("1 day 2 hours ago", "2026-01-01 11:04:05 UTC"),
             ("5 seconds ago", "2026-01-02 13:04:00 UTC"),
@@ -108,6 +181,7 @@ mod tests {
             "Sun Dec 27 01:03:05 IST 2026",
             "Sat Dec 26 16:33:05 -03 2026",
             "Sat, 26 Dec 2026 19:33:05 GMT",
+            "Sat, 26 Dec 2026 14:33:05 -0500 (Eastern Standard Time)",
             "Sat Dec 26 2026 20:33:05 GMT+0100 (Central European Standard Time)",
             "Saturday, December 26th, 2026 at 7:33:05\u{202f}PM UTC",
             "2026-12-26 20:33:05 +0100 CET m=+0.000123",
@@ -163,6 +237,14 @@ mod tests {
             ("01/02/2026 10:00", "day or the month"),
             ("2026-01-01 10:00 CST", "offset"),
             ("Mon Dec 26 19:33:05 UTC 2026", "is a Sat"),
+            ("2026-01-01 10:00 +0100 PST", "contradicts"),
+            ("2026-01-01 10:00 GMT+0100 (UTC)", "contradicts"),
+            ("2026-01-01T10:00:00Z +01:00", "contradicts"),
+            ("2026-01-01 10:00 (Central European Time)", FORMS),
+            ("2026-01-01 10:00 +100", FORMS),
+            ("10:00:00.123456789.5", FORMS),
+            ("1 2m ago", FORMS),
+            ("12:00-13:00", FORMS),
             ("10:00 11:00", FORMS),
             ("13:00 pm", FORMS),
             ("10:00 +ü1", FORMS),

@@ -28,6 +28,11 @@ impl Abbreviation {
         Some(Self(name, offsets))
     }
 
+    /// Whether an offset may follow it, as in `UTC +01:00`.
+    pub(super) fn is_base_of_offsets(self) -> bool {
+        matches!(self.0, "utc" | "gmt")
+    }
+
     /// Its offset. Of several, the local one is meant, because the text most likely comes from this machine.
     pub(super) fn offset(self, local: Option<FixedOffset>) -> Result<FixedOffset, String> {
         let Self(name, minutes) = self;
@@ -52,11 +57,21 @@ pub(super) fn offset(word: &str) -> Option<FixedOffset> {
         ("-", digits) => (-1, digits),
         _ => return None,
     };
-    let (hours, minutes) = match digits.len() {
-        1 | 2 => (digits, "0"),
-        _ => digits.split_once(':').or(digits.split_at_checked(2))?,
+    let (hours, minutes) = match digits.as_bytes() {
+        [_] | [_, _] => (digits, "0"),
+        [.., b':', _, _] => digits.split_once(':')?,
+        [_, _, _, _] => digits.split_at_checked(2)?,
+        _ => return None,
     };
-    let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
+    let number = |digits: &str| {
+        digits
+            .parse::<u8>()
+            .ok()
+            .filter(|_| !digits.starts_with('+'))
+    };
+    let (hours, minutes) = (number(hours)?, number(minutes)?);
     let minutes = i32::from(hours) * 60 + i32::from(Some(minutes).filter(|it| *it < 60)?);
+    // No zone is outside this range, so `12:00-13:00` is not a time with an offset.
     FixedOffset::east_opt(sign * minutes * 60)
+        .filter(|_| (-12 * 60..=14 * 60).contains(&(sign * minutes)))
 }
