@@ -34,6 +34,8 @@ pub struct Context {
     pub has_profile_endpoints: bool,
     /// Prints results in the chosen format.
     pub printer: Printer,
+    /// See [`GlobalOptions::has_format_option`].
+    pub has_format_option: bool,
     /// The time limit of a command.
     pub timeout: Duration,
     /// The time limit, if the user set one.
@@ -102,6 +104,7 @@ impl Context {
             endpoints,
             has_profile_endpoints,
             printer,
+            has_format_option: globals.has_format_option,
             timeout,
             explicit_timeout: globals.command_timeout,
             encrypted,

@@ -113,6 +113,9 @@ pub struct GlobalOptions {
     /// Print the client's log to stderr
     #[arg(long, global = true)]
     pub debug: bool,
+    /// Whether the command line has `--write-out`. Its environment variable is meant only for commands with formats.
+    #[arg(skip)]
+    pub has_format_option: bool,
     /// Where the options of `CONNECTION` came from, by their ids.
     #[arg(skip)]
     sources: HashMap<&'static str, ValueSource>,
@@ -136,6 +139,8 @@ impl GlobalOptions {
             .into_iter()
             .filter_map(|id| Some((id, matches.value_source(id)?)));
         self.sources = sources.collect();
+        self.has_format_option =
+            matches.value_source("write_out") == Some(ValueSource::CommandLine);
         if let Some(source) = matches.value_source("profile") {
             self.yield_to_profile(source);
         }

@@ -8,17 +8,17 @@ use anstyle::Style;
 
 use crate::error_output::ErrorOutput;
 
-/// The standard output. On a terminal it escapes all that is written; a pipe or a file gets the exact bytes.
+/// The standard output, with or without [`escape`].
 pub struct Output {
     out: BufWriter<StdoutLock<'static>>,
-    is_terminal: bool,
+    escapes: bool,
 }
 
 impl Output {
     /// Locks the standard output.
-    pub fn new(is_terminal: bool) -> Output {
+    pub fn new(escapes: bool) -> Output {
         let out = BufWriter::new(io::stdout().lock());
-        Output { out, is_terminal }
+        Output { out, escapes }
     }
 
     /// Writes a text in a style.
@@ -36,7 +36,7 @@ impl Output {
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if !self.is_terminal {
+        if !self.escapes {
             return self.out.write(bytes);
         }
         self.out.write_all(escape(bytes).as_bytes())?;

@@ -50,11 +50,11 @@ impl Auth {
         match self {
             Auth::Enable { .. } => {
                 enable(&context.client).await?;
-                context.printer.line("Authentication Enabled")
+                context.printer.etcdctl_line("Authentication Enabled")
             }
             Auth::Disable { .. } => {
                 context.client.disable_auth().await?;
-                context.printer.line("Authentication Disabled")
+                context.printer.etcdctl_line("Authentication Disabled")
             }
             Auth::Status { .. } => {
                 let status = context.client.auth_status().await?;

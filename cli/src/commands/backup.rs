@@ -19,6 +19,7 @@ use crate::global_options::GlobalOptions;
 use crate::moment::{self, Moment};
 use crate::output::Printer;
 use crate::output::answer::Answer;
+use crate::terminal::report;
 use crate::{duration, service_log};
 
 /// A restored state that is known only for a time this much before the wanted one is worth a warning.
@@ -271,7 +272,7 @@ fn has_peers(config: &Config) -> bool {
 
 fn warn(problems: &[Problem]) {
     for problem in problems {
-        anstream::eprintln!("Warning: {problem}");
+        report(&format!("Warning: {problem}"));
     }
 }
 

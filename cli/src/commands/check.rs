@@ -105,7 +105,7 @@ impl Check {
         for endpoint in context.endpoints.iter().filter(|_| auto_defrag) {
             context
                 .printer
-                .line(&format!("Defragmenting {endpoint:?}"))?;
+                .etcdctl_line(&format!("Defragmenting {endpoint:?}"))?;
             context
                 .at(endpoint)?
                 .with_deadline(CLEANUP)
@@ -113,11 +113,11 @@ impl Check {
                 .await?;
             context
                 .printer
-                .line(&format!("Defragmented {endpoint:?}"))?;
+                .etcdctl_line(&format!("Defragmented {endpoint:?}"))?;
         }
         let (lines, passed) = report.verdict(load);
         for line in lines {
-            context.printer.line(&line)?;
+            context.printer.etcdctl_line(&line)?;
         }
         if passed {
             Ok(())
@@ -275,18 +275,18 @@ async fn clean_up(context: &Context, keys: KeyRange, compact: bool) -> Result<()
                 "FAIL: Cleanup failed during key deletion: ERROR({})",
                 error.message
             );
-            return context.printer.line(&line);
+            return context.printer.etcdctl_line(&line);
         }
     };
     if compact {
         context
             .printer
-            .line(&format!("Compacting with revision {revision}"))?;
+            .etcdctl_line(&format!("Compacting with revision {revision}"))?;
         let physical = true;
         client.compact(Compact { revision, physical }).await?;
         context
             .printer
-            .line(&format!("Compacted with revision {revision}"))?;
+            .etcdctl_line(&format!("Compacted with revision {revision}"))?;
     }
     Ok(())
 }

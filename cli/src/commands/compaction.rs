@@ -37,6 +37,6 @@ impl Compaction {
         context.client.compact(compact).await?;
         context
             .printer
-            .line(&format!("compacted revision {revision}"))
+            .etcdctl_line(&format!("compacted revision {revision}"))
     }
 }

@@ -48,7 +48,7 @@ impl Defrag {
                 Ok(_) => {
                     let line =
                         format!("Finished defragmenting etcd member[{endpoint}]. took {took}");
-                    context.printer.line(&line)?;
+                    context.printer.etcdctl_line(&line)?;
                 }
                 Err(error) => {
                     failed = true;

@@ -1,7 +1,6 @@
 //! `export`: prints the keys of a prefix as the JSON that `import` reads.
 
 use std::ffi::OsString;
-use std::io::{IsTerminal, stdout};
 
 use clap::Args;
 use keystead_client::Scan;
@@ -35,7 +34,7 @@ impl Export {
             serializable,
             ..Scan::default()
         };
-        let out = Output::new(stdout().is_terminal());
+        let out = Output::new(true);
         let exported = export(&context.client, bytes(&self.prefix), scan, out).await?;
         let (keys, revision) = (exported.keys, exported.revision);
         report(&match exported.leased {

@@ -171,7 +171,7 @@ async fn keep_alive(context: &Context, lease: i64) -> Result<()> {
     }
     if context.printer.format == Format::Simple {
         let line = format!("lease {lease:016x} expired or revoked.");
-        context.printer.line(&line)?;
+        context.printer.etcdctl_line(&line)?;
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use keystead_client::{KeyRange, Lock as ClientLock, LockClient, LockGuard, Range};
+use serde_json::json;
 
 use crate::child::{StopSignals, StopTiming, run_while_held};
 use crate::command_error::{CommandError, Exit, Result};
@@ -16,6 +17,7 @@ use crate::context::{Context, bytes};
 use crate::duration;
 use crate::go_format;
 use crate::output::answer::Answer;
+use crate::output::coordination::text;
 
 /// By default a program may take this part of the TTL to stop. That leaves the client the time to replace a silent member,
 /// which it notices after two thirds of the TTL.
@@ -153,7 +155,9 @@ async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Re
     for holder in lock.flat_map(|lock| &lock.holders) {
         if let Some(handover) = client.take_away(holder, grace).await? {
             let time = go_format::duration(handover.grace());
-            printer.line(&format!("{} has {time} to let go", describe(holder)))?;
+            let holder = text(describe(holder).as_bytes(), false);
+            let fields = json!({"holder": holder, "grace_seconds": handover.grace().as_secs_f64()});
+            printer.text_or_json(&format!("{holder} has {time} to let go"), &fields)?;
             handovers.push(handover);
         }
     }
@@ -161,10 +165,14 @@ async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Re
         handover.wait().await?;
     }
     let name = name.display();
-    printer.line(&match handovers.is_empty() {
+    let line = match handovers.is_empty() {
         true => format!("{name} is not held"),
         false => format!("released {name}"),
-    })
+    };
+    printer.text_or_json(
+        &line,
+        &json!({"name": name.to_string(), "released": handovers.len()}),
+    )
 }
 
 fn describe(holder: &LockClient) -> String {

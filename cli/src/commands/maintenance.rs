@@ -3,12 +3,11 @@
 use std::ffi::OsString;
 
 use clap::{Args, Subcommand};
-use keystead_client::{MaintenanceTarget, RegistryEntry};
+use keystead_client::MaintenanceTarget;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, bytes};
 use crate::output::answer::Answer;
-use crate::terminal::notice;
 
 /// Takes instances of services out of rotation, and puts them back
 #[derive(Subcommand)]
@@ -59,9 +58,15 @@ impl Maintenance {
     pub async fn run(self, context: Context) -> Result<()> {
         match self {
             Maintenance::Start { target, reason } => {
-                start(&context, &target.parse()?, &reason.unwrap_or_default()).await
+                let (target, reason) = (target.parse()?, reason.unwrap_or_default());
+                let started = context.client.start_maintenance(&target, &reason).await?;
+                context.printer.print_maintenance_started(&target, &started)
             }
-            Maintenance::End(target) => end(&context, &target.parse()?).await,
+            Maintenance::End(target) => {
+                let target = target.parse()?;
+                let ended = context.client.end_maintenance(&target).await?;
+                context.printer.print_maintenance_ended(&target, &ended)
+            }
             Maintenance::List { prefix } => {
                 let prefix = prefix.as_deref().map(bytes).unwrap_or_default();
                 let marks = context.client.maintenance_marks(prefix.clone()).await;
@@ -88,68 +93,4 @@ impl Target {
             )),
         }
     }
-}
-
-async fn start(context: &Context, target: &MaintenanceTarget, reason: &str) -> Result<()> {
-    let started = context.client.start_maintenance(target, reason).await?;
-    let printer = &context.printer;
-    printer.line(&format!("{} is in maintenance", name(target)))?;
-    if matches!(target, MaintenanceTarget::Host { .. }) {
-        for entry in &started.covered {
-            printer.line(&format!("{} is out of rotation", instance(entry)))?;
-        }
-    }
-    if started.covered.is_empty() {
-        notice(&match target {
-            MaintenanceTarget::Instance { service, .. } => format!(
-                "warning: no such instance is registered now; `keystead resolve {} --all` shows the addresses",
-                String::from_utf8_lossy(service)
-            ),
-            MaintenanceTarget::Host { prefix, .. } => format!(
-                "warning: the host has no instance below {:?} now; check its spelling and --prefix",
-                String::from_utf8_lossy(prefix)
-            ),
-        });
-    }
-    for entry in &started.unaware {
-        notice(&format!(
-            "warning: the client of {} does not follow maintenance; if it registers again, repeat this command",
-            instance(entry)
-        ));
-    }
-    Ok(())
-}
-
-async fn end(context: &Context, target: &MaintenanceTarget) -> Result<()> {
-    let ended = context.client.end_maintenance(target).await?;
-    context.printer.line(&match ended.was_marked {
-        true => format!("the maintenance of {} has ended", name(target)),
-        false => format!("{} had no maintenance of its own to end", name(target)),
-    })?;
-    for mark in &ended.remaining {
-        notice(&format!("{} is still in maintenance", name(&mark.target)));
-    }
-    for entry in &ended.need_restart {
-        notice(&format!(
-            "warning: {} returns only when its process restarts, because its client does not follow maintenance",
-            instance(entry)
-        ));
-    }
-    Ok(())
-}
-
-fn name(target: &MaintenanceTarget) -> String {
-    match target {
-        MaintenanceTarget::Instance { service, address } => {
-            format!("{address} of {}", String::from_utf8_lossy(service))
-        }
-        MaintenanceTarget::Host { host, .. } => format!("the host {host}"),
-    }
-}
-
-fn instance(entry: &RegistryEntry) -> String {
-    name(&MaintenanceTarget::Instance {
-        service: entry.service.clone(),
-        address: entry.endpoint.address.clone(),
-    })
 }

@@ -144,7 +144,7 @@ impl MakeMirror {
 async fn report(copied: &AtomicU64, printer: &Printer) -> Result<()> {
     loop {
         sleep(REPORT).await;
-        printer.line(&copied.load(Ordering::Relaxed).to_string())?;
+        printer.etcdctl_line(&copied.load(Ordering::Relaxed).to_string())?;
     }
 }
 

@@ -149,13 +149,15 @@ async fn save(args: &[String], context: Context) -> Result<()> {
     };
     bar.finish_and_clear();
     let saved = saved?;
-    context.printer.line(&format!("Snapshot saved at {path}"))?;
+    context
+        .printer
+        .etcdctl_line(&format!("Snapshot saved at {path}"))?;
     if saved.version.is_empty() {
         return Ok(());
     }
     context
         .printer
-        .line(&format!("Server version {}", saved.version))
+        .etcdctl_line(&format!("Server version {}", saved.version))
 }
 
 impl Status {

@@ -15,6 +15,7 @@ use prost::Message;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::output::answer::Answer;
+use crate::terminal::report;
 
 const STATUS: &str = "/keystead.replication.Replication/Status";
 const PROMOTE: &str = "/keystead.replication.Replication/Promote";
@@ -126,7 +127,7 @@ impl Standby {
 
 fn warn(warnings: &[String]) {
     for warning in warnings {
-        anstream::eprintln!("Warning: {warning}");
+        report(&format!("Warning: {warning}"));
     }
 }
 

@@ -56,7 +56,7 @@ impl Txn {
 
     async fn read(&self, context: &Context, input: &mut impl BufRead) -> Result<client::Txn> {
         let prompt = |args: &str| match self.interactive {
-            true => context.printer.line(args),
+            true => context.printer.etcdctl_line(args),
             false => Ok(()),
         };
         prompt("compares:")?;

@@ -44,7 +44,9 @@ impl Ui {
                 "Warning: the login fails: {cause}. The page keeps trying; `keystead status` says what to do."
             ));
         }
-        context.printer.line(ui.link())?;
+        context
+            .printer
+            .text_or_json(ui.link(), &serde_json::json!({ "url": ui.link() }))?;
         report("Open this link in a browser. Keep it to yourself: it acts with your credentials.");
         report(match self.allow_changes {
             true => "The page may change the cluster. Ctrl-C stops it.",

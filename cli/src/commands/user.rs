@@ -171,9 +171,9 @@ async fn get(context: &Context, args: &[String], detail: bool) -> Result<()> {
     if !detail {
         return context.print(&Answer::User { name, user: &user });
     }
-    context.printer.line(&format!("User: {name}"))?;
+    context.printer.etcdctl_line(&format!("User: {name}"))?;
     for name in &user.roles {
-        context.printer.line("")?;
+        context.printer.etcdctl_line("")?;
         let role = &context.client.role(name).await?;
         context.print(&Answer::Role { name, role })?;
     }

@@ -216,7 +216,7 @@ async fn follow(
 
 fn print_progress(context: &Context, header: Header) -> Result<()> {
     let line = format!("progress notify: {}", header.revision);
-    context.printer.line(&line)?;
+    context.printer.etcdctl_line(&line)?;
     let changes = Changes {
         header,
         ..Changes::default()
@@ -231,7 +231,7 @@ fn end_without_history(context: &Context, header: Header, cause: ResetCause) -> 
         ResetCause::Compacted { revision } => (COMPACTED, revision),
         ResetCause::Restored | ResetCause::Begun => (RESTORED, 0),
     };
-    anstream::eprintln!("watch was canceled ({why})");
+    report(&format!("watch was canceled ({why})"));
     let changes = Changes {
         // etcd sends revision 0 in this answer.
         header: Header {

@@ -175,6 +175,26 @@ pub enum Answer<'a> {
     Resumed(&'a ResumeResponse),
 }
 
+impl Answer<'_> {
+    /// Whether this is a result of etcdctl that can contain stored text, which scripts expect byte for byte.
+    pub(super) fn is_exact_in_pipes(&self) -> bool {
+        use Answer::*;
+        let has_keys = matches!(
+            self,
+            Put(_) | Range(_) | Delete(_) | Txn(_) | Watch(_) | TimeToLive { .. }
+        );
+        let has_members = matches!(
+            self,
+            Members(_) | MemberAdded { .. } | MemberChanged { .. } | Statuses(_)
+        );
+        let has_users = matches!(
+            self,
+            User { .. } | Users(_) | Role { .. } | Roles(_) | Done { .. }
+        );
+        has_keys || has_members || has_users
+    }
+}
+
 /// A message of a watch.
 #[derive(Debug, Default)]
 pub struct Changes {

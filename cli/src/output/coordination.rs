@@ -159,7 +159,7 @@ pub(super) fn jobs_json(jobs: &[JobStatus], hex: bool) -> String {
 }
 
 /// A name on one line: unprintable characters and invalid UTF-8 are escaped.
-pub(super) fn text(bytes: &[u8], in_hex: bool) -> String {
+pub fn text(bytes: &[u8], in_hex: bool) -> String {
     if in_hex {
         return hex(bytes);
     }

@@ -1,8 +1,8 @@
 //! Prints the results of commands. There is one file per output format, and `answer.rs` defines the
 //! results.
 //!
-//! When the output is a pipe or file, it is identical to etcdctl's. On a terminal, `simple` and
-//! `table` use colours and other tables, and all formats escape control characters.
+//! In a pipe or a file, the output of etcdctl's commands is identical to etcdctl's. All other output has its control
+//! characters escaped. On a terminal, `simple` and `table` use colours and other tables.
 
 pub mod answer;
 mod backup;
@@ -11,6 +11,7 @@ pub mod coordination;
 mod fields;
 mod history;
 mod json;
+mod maintenance;
 mod member_tables;
 mod protobuf;
 mod registry;
@@ -25,6 +26,7 @@ use std::process::ExitCode;
 
 use anstream::{AutoStream, ColorChoice};
 use anstyle::Style;
+use serde_json::{Value, json};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::terminal::Output;
@@ -94,7 +96,8 @@ impl Printer {
     /// # Errors
     /// The format does not support this result, or the output could not be written.
     pub fn print(&self, answer: &Answer) -> Result<()> {
-        let mut out = Output::new(self.terminal);
+        let is_exact = answer.is_exact_in_pipes() || self.format == Format::Protobuf;
+        let mut out = Output::new(self.terminal || !is_exact);
         let written = match self.format {
             Format::Simple => simple::write(&mut out, self, answer)?,
             Format::Json => json::write(&mut out, self, answer)?,
@@ -105,22 +108,41 @@ impl Printer {
         out.flush()?;
         match written {
             Written::Yes => Ok(()),
-            Written::Unsupported => {
-                let format = self.format.name();
-                let message = format!("{format} not supported as output format");
-                Err(CommandError::new(Exit::BadFeature, message))
-            }
+            Written::Unsupported => Err(self.unsupported()),
         }
     }
 
-    /// Prints a line that is the same in all formats.
+    /// The error of a command that does not have this format.
+    pub fn unsupported(&self) -> CommandError {
+        let message = format!("{} not supported as output format", self.format.name());
+        CommandError::new(Exit::BadFeature, message)
+    }
+
+    /// Prints a message: `{"message":…}` in JSON, and its text in the other formats.
     ///
     /// # Errors
     /// The output could not be written.
-    pub fn line(&self, line: &str) -> Result<()> {
-        let mut out = Output::new(self.terminal);
-        writeln!(out, "{line}")?;
-        Ok(out.flush()?)
+    pub fn line(&self, message: &str) -> Result<()> {
+        self.text_or_json(message, &json!({ "message": message }))
+    }
+
+    /// Prints `json` in that format, and `text` in the others.
+    ///
+    /// # Errors
+    /// The output could not be written.
+    pub fn text_or_json(&self, text: &str, json: &Value) -> Result<()> {
+        match self.format {
+            Format::Json => write_line(Output::new(true), &json.to_string()),
+            _ => write_line(Output::new(true), text),
+        }
+    }
+
+    /// Prints a line that etcdctl prints in every format.
+    ///
+    /// # Errors
+    /// The output could not be written.
+    pub fn etcdctl_line(&self, line: &str) -> Result<()> {
+        write_line(Output::new(self.terminal), line)
     }
 
     /// Whether this is the simple format on a terminal.
@@ -144,6 +166,11 @@ impl Format {
             Format::Protobuf => "protobuf",
         }
     }
+}
+
+fn write_line(mut out: Output, line: &str) -> Result<()> {
+    writeln!(out, "{line}")?;
+    Ok(out.flush()?)
 }
 
 /// Prints a text. It is no error if the reader has closed the pipe, as `head` does.

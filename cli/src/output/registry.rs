@@ -167,19 +167,23 @@ pub(super) fn services_json(services: &[Service], hex: bool) -> String {
 
 pub(super) fn marks_json(marks: &[MaintenanceMark], hex: bool) -> String {
     let marks = marks.iter().map(|mark| {
-        let mut fields = match &mark.target {
-            MaintenanceTarget::Instance { service, address } => {
-                json!({"service": json_text(service, hex), "address": address})
-            }
-            MaintenanceTarget::Host { prefix, host } => {
-                json!({"prefix": json_text(prefix, hex), "host": host})
-            }
-        };
+        let mut fields = target_json(&mark.target, hex);
         fields["since"] = time(mark.since).into();
         fields["reason"] = mark.reason.as_str().into();
         fields
     });
     marks.collect::<Value>().to_string()
+}
+
+pub(super) fn target_json(target: &MaintenanceTarget, hex: bool) -> Value {
+    match target {
+        MaintenanceTarget::Instance { service, address } => {
+            json!({"service": json_text(service, hex), "address": address})
+        }
+        MaintenanceTarget::Host { prefix, host } => {
+            json!({"prefix": json_text(prefix, hex), "host": host})
+        }
+    }
 }
 
 /// The numbers of the endpoints that are healthy, failing and in maintenance.

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
 use super::Printer;
+use super::coordination::text;
 use crate::go_format::size;
 use crate::terminal::Output;
 
@@ -68,7 +69,7 @@ fn row(cluster: &Cluster, member: &Member) -> [String; COLUMNS.len()] {
     };
     let version = member.release().or(status.map(|it| it.version.clone()));
     let cells = [
-        Some(member.name.clone()),
+        Some(text(member.name.as_bytes(), false)),
         Some(format!("{:x}", member.id)),
         Some(state.to_owned()),
         Some(role(cluster, member).to_owned()),

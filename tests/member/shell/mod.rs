@@ -1,5 +1,6 @@
 //! What `keystead` has beyond etcdctl, on Keystead and on etcd. `tests/oracle/compare-etcdctl` compares the rest.
 
+mod command_tree;
 mod coordination;
 mod downgrade;
 mod mistakes;
@@ -10,7 +11,6 @@ mod running;
 mod services_file;
 mod status;
 mod supervisor;
-mod terminal;
 
 use std::ffi::OsStr;
 use std::path::Path;

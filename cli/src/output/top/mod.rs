@@ -9,7 +9,7 @@ use keystead_client::bytes::Bytes;
 use keystead_proto::top::SpaceResponse;
 use terminal_size::{Height, Width, terminal_size};
 
-use super::{Format, Printer};
+use super::{Format, Printer, write_line};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::terminal::Output;
 
@@ -118,9 +118,12 @@ impl Printer {
     /// The output could not be written.
     pub fn print_top(&self, sample: &Sample, limit: Option<usize>) -> Result<()> {
         if self.format == Format::Json {
-            return self.line(&json::sample(sample, limit.unwrap_or(usize::MAX), self.hex));
+            return write_line(
+                Output::new(true),
+                &json::sample(sample, limit.unwrap_or(usize::MAX), self.hex),
+            );
         }
-        let mut out = Output::new(self.terminal);
+        let mut out = Output::new(true);
         for line in view::lines(sample, limit.unwrap_or(DEFAULT_ROWS), self.hex) {
             out.styled(self.style(line.style), line.text.as_bytes())?;
             writeln!(out)?;
@@ -155,10 +158,8 @@ impl Printer {
     /// # Errors
     /// The output could not be written.
     pub fn print_disconnected(&self, connections: u64) -> Result<()> {
-        self.line(&match self.format {
-            Format::Json => serde_json::json!({ "connections": connections }).to_string(),
-            _ => format!("Closed {}", view::count(connections, "connection")),
-        })
+        let text = format!("Closed {}", view::count(connections, "connection"));
+        self.text_or_json(&text, &serde_json::json!({ "connections": connections }))
     }
 }
 

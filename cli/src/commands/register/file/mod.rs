@@ -27,7 +27,9 @@ pub(super) async fn validate(context: &Context, path: PathBuf) -> Result<()> {
     let name = path.display().to_string();
     let entries = Source::new(path).load().await.map_err(mistake)?;
     let line = format!("{name} is valid: {} listed", entries.len());
-    context.printer.line(&line)
+    context
+        .printer
+        .text_or_json(&line, &serde_json::json!({ "endpoints": entries.len() }))
 }
 
 /// Runs until a signal stops it. Then it withdraws all endpoints and waits for `drain`.
