@@ -43,6 +43,12 @@ impl Export {
                 "Keys exported at revision {revision}: {keys}; left out because of their leases: {leased}"
             ),
         });
+        if exported.neighbours > 0 {
+            let (prefix, count) = (self.prefix.display(), exported.neighbours);
+            report(&format!(
+                "Warning: the prefix has no final slash, so the file also has keys outside {prefix}/: {count}"
+            ));
+        }
         Ok(())
     }
 }

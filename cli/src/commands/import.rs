@@ -7,17 +7,17 @@ use std::path::PathBuf;
 
 use clap::Args;
 use keystead_client::text_file::decode;
-use keystead_history::{Action, File, import};
+use keystead_history::{self as history, File};
 
 use crate::command_error::{CommandError, Exit, Result};
+use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
-use crate::output::answer::Answer;
 
-/// Writes those keys of an exported file that differ from the cluster's
+/// Writes those keys of an exported file that differ from the cluster's, all in one revision
 #[derive(Args)]
 #[command(after_help = "Example: keystead import config.json --prune --dry-run")]
 pub struct Import {
-    /// The file, or - for the standard input
+    /// The file in JSON or YAML, or - for stdin
     file: PathBuf,
     /// Replace the file's prefix by this one
     #[arg(long, value_name = "PREFIX")]
@@ -25,9 +25,8 @@ pub struct Import {
     /// Delete the keys with the prefix that the file lacks, unless they have a lease
     #[arg(long)]
     prune: bool,
-    /// Only print what would be done
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    options: PlanOptions,
 }
 
 impl Import {
@@ -36,26 +35,14 @@ impl Import {
             let message = format!("{}: {why}", self.file.display());
             CommandError::new(Exit::InvalidInput, message)
         };
-        let mut file = self.read().map_err(invalid)?;
-        if let Some(prefix) = &self.prefix {
-            file = file.moved_to(bytes(prefix));
-        }
-        let plan = import(&context.client, file, self.prune).await?;
-        let done = match self.dry_run {
-            true => plan.preview(),
-            false => plan.apply(&context.client).await?,
+        let file = self.read().map_err(invalid)?;
+        let import = history::Import {
+            prefix: self.prefix.as_deref().map(bytes),
+            is_prefix_raw: self.options.raw_prefix,
+            prune: self.prune,
         };
-        context.print(&Answer::Written {
-            report: &done,
-            dry_run: self.dry_run,
-        })?;
-        let mut actions = done.items.iter().map(|item| item.action);
-        if actions.any(|action| matches!(action, Action::KeepLater(_))) {
-            let message =
-                "another client has changed keys during the import; repeat it to overwrite them";
-            return Err(CommandError::new(Exit::Error, message));
-        }
-        Ok(())
+        let plan = import.plan(&context.client, file).await?;
+        self.options.carry_out(&context, plan).await.map(drop)
     }
 
     fn read(&self) -> Result<File, String> {

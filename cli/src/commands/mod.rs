@@ -28,6 +28,7 @@ pub mod manual;
 pub mod member;
 pub mod move_leader;
 pub mod once;
+mod plan_options;
 pub mod put;
 pub mod register;
 pub mod resolve;

@@ -5,20 +5,20 @@ use std::path::PathBuf;
 
 use clap::Args;
 use keystead_backup::{Archive, ChainId, Identities, Storage};
-use keystead_client::{KeyRange, Kind};
-use keystead_history::{self as history, Action, Error, When};
+use keystead_client::Kind;
+use keystead_history::{self as history, Action, Error, Prefix, When};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::backup::with_scratch;
+use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
-use crate::output::answer::Answer;
 use crate::past::Past;
 use crate::terminal::report;
 
 /// Takes back what a revision did, or returns a prefix to an earlier state
 #[derive(Args)]
 #[command(after_help = "\
-Keys that were written later stay as they are, and so do keys with leases. The command names them, and is safe to repeat.
+All changes take one revision. Keys that have a later value or a lease are listed and stay as they are. The command is safe to repeat.
 
 Example: keystead undo 1042
 Example: keystead undo --prefix config/ '10m ago' --dry-run")]
@@ -35,9 +35,8 @@ pub struct Undo {
     /// Also overwrite and delete what was written later
     #[arg(long)]
     force: bool,
-    /// Only print what would be done
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    options: PlanOptions,
     /// The continuous backup to read if the cluster no longer has the state: a directory or the URL of a bucket
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
@@ -73,7 +72,10 @@ impl Undo {
         let prefix = self.prefix.as_ref().or(self.within.as_ref());
         let undo = history::Undo {
             client: &context.client,
-            keys: KeyRange::prefix(prefix.map(|it| bytes(it)).unwrap_or_default()),
+            prefix: Prefix {
+                bytes: prefix.map(|it| bytes(it)).unwrap_or_default(),
+                is_raw: self.options.raw_prefix,
+            },
             backup,
             force: self.force,
         };
@@ -92,14 +94,7 @@ impl Undo {
             }
         };
         let (plan, revision) = planned.map_err(|error| explained(error, prefix.is_some()))?;
-        let done = match self.dry_run {
-            true => plan.preview(),
-            false => plan.apply(&context.client).await?,
-        };
-        context.print(&Answer::Written {
-            report: &done,
-            dry_run: self.dry_run,
-        })?;
+        let done = self.options.carry_out(context, plan).await?;
         match (done.items.is_empty(), done.unchanged, &self.prefix) {
             (true, _, Some(_)) => report(&format!(
                 "The prefix is as it was after revision {revision}. `keystead undo {revision}` takes that revision back"

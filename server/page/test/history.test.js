@@ -21,6 +21,7 @@ test("an undo changes only keys that are as the revision left them, and have no 
   const [old, made, later] = [entry("old", 2n), entry("made", 5n), entry("later", 7n)];
   for (const { states, expected } of [
     { states: [old, made, made], expected: "update" },
+    { states: [old, made, entry("made", 8n)], expected: "update" },
     { states: [undefined, made, made], expected: "delete" },
     { states: [old, undefined, undefined], expected: "create" },
     { states: [old, made, later], expected: "later" },

@@ -1,12 +1,17 @@
 //! `keystead history`, `undo`, `export` and `import`, and the times and authors behind them.
 
+mod atomicity;
 mod authors;
 mod copies;
+mod prefixes;
+mod round_trips;
 mod transfer;
 mod undo;
 
 use std::process::Stdio;
+use std::time::Duration;
 
+use keystead_client::{Client, ConnectOptions, KeyRange, Range};
 use keystead_tests::{Kind, Server, eventually, keystead};
 use serde_json::Value;
 use tokio::process::{Child, Command};
@@ -18,6 +23,18 @@ async fn on_each(arguments: &[&str], test: impl AsyncFn(&Server)) {
             test(&server).await;
         }
     }
+}
+
+fn connect(server: &Server) -> Client {
+    let client = Client::lazy(ConnectOptions::new([server.address().to_string()]));
+    let client = client.expect("an address is an endpoint");
+    client.with_deadline(Duration::from_secs(60))
+}
+
+/// The cluster's revision.
+async fn revision(client: &Client) -> i64 {
+    let read = client.range(Range::new(KeyRange::key("none"))).await;
+    read.expect("a read").header.revision
 }
 
 /// A command for a server. The line is split at spaces.

@@ -1,18 +1,10 @@
 //! `undo`, on Keystead and on etcd.
 
-use keystead_client::{Client, ConnectOptions, KeyRange, Op, Put, Txn};
-use keystead_history::{Action, Undo};
 use keystead_tests::Server;
 
 use super::{backed_up, columns, contents, fails, history, ok, on_each, start_backup};
 
 const FORCE: &str = "--force overwrites";
-
-fn connect(server: &Server) -> Client {
-    let client = Client::lazy(ConnectOptions::new([server.address().to_string()]));
-    let client = client.expect("an address is an endpoint");
-    client.with_deadline(std::time::Duration::from_secs(60))
-}
 
 #[tokio::test]
 async fn a_deletion_is_taken_back_except_for_later_writes_and_leases() {
@@ -20,31 +12,23 @@ async fn a_deletion_is_taken_back_except_for_later_writes_and_leases() {
         let granted = ok(server, "lease grant 600").await;
         let lease = granted.split(' ').nth(1).expect("an id");
         ok(server, &format!("put a/leased v --lease {lease}")).await;
-        ok(
-            server,
-            "put a/gone old; put a/lost old; put a/newer old; del a/ --prefix",
-        )
-        .await;
-        ok(server, "put a/newer new; put a/gone new; del a/gone").await;
-        let items = "keep    a/gone (changed later, at revision 9)\n\
-                     keep    a/leased (belongs to a lease)\n\
+        ok(server, "put a/lost old; put a/newer old; del a/ --prefix").await;
+        ok(server, "put a/newer new").await;
+        let items = "keep    a/leased (belongs to a lease)\n\
                      create  a/lost\n\
-                     keep    a/newer (changed later, at revision 7)\n";
-        let preview = fails(server, "undo 6 --dry-run", FORCE).await;
-        assert_eq!(preview, format!("{items}Would change 1 key, 3 kept\n"));
+                     keep    a/newer (changed later, at revision 6)\n";
+        let preview = fails(server, "undo 5 --dry-run", FORCE).await;
+        assert_eq!(preview, format!("{items}Would change 1 key, 2 kept\n"));
         assert_eq!(contents(server, "a/").await, "a/newer new");
-        let done = fails(server, "undo 6", FORCE).await;
+        let done = fails(server, "undo 5", FORCE).await;
         assert_eq!(
             done,
-            format!("{items}Changed 1 key at revision 10, 3 kept\n")
+            format!("{items}Changed 1 key at revision 7, 2 kept\n")
         );
-        let repeated = fails(server, "undo 6", FORCE).await;
-        assert!(repeated.ends_with("Changed no key, 3 kept, 1 already as wanted\n"));
-        ok(server, "undo 6 --force").await;
-        assert_eq!(
-            contents(server, "a/").await,
-            "a/gone old a/lost old a/newer old"
-        );
+        let repeated = fails(server, "undo 5", FORCE).await;
+        assert!(repeated.ends_with("Changed no key, 2 kept, 1 already as wanted\n"));
+        ok(server, "undo 5 --force").await;
+        assert_eq!(contents(server, "a/").await, "a/lost old a/newer old");
         fails(server, "undo 99", "future revision").await;
     })
     .await;
@@ -69,33 +53,12 @@ async fn puts_are_taken_back_and_a_prefix_returns_to_its_state() {
 }
 
 #[tokio::test]
-async fn an_undo_fits_the_servers_limit_and_spares_a_key_that_changes_meanwhile() {
-    on_each(&["--max-txn-ops=10"], async |server| {
-        let client = connect(server);
-        for tens in 0..5 {
-            let puts = (0..10).map(|ones| Op::Put(Put::new(format!("k{tens}{ones}"), "old")));
-            client.txn(Txn::default().then(puts)).await.expect("puts");
-        }
-        ok(server, "del k --prefix").await;
-        let undo = Undo {
-            client: &client,
-            keys: KeyRange::all(),
-            backup: None,
-            force: true,
-        };
-        let plan = undo.revision(7).await.expect("a plan");
-        client.put("k23", "new").await.expect("a put");
-        let mut report = plan.apply(&client).await.expect("a report");
-        report.items.retain(|item| item.action != Action::Create);
-        assert_eq!(
-            Vec::from_iter(report.items.iter().map(|it| &it.key)),
-            ["k23"]
-        );
-        let keys = contents(server, "k").await;
-        assert!(
-            keys.matches("old").count() == 49 && keys.contains("k23 new"),
-            "{keys}"
-        );
+async fn undo_steps_back_through_several_revisions_without_force() {
+    on_each(&[], async |server| {
+        ok(server, "put k good; put k bad; del k; put k worse").await;
+        fails(server, "undo 3", FORCE).await;
+        ok(server, "undo 5; undo 4; undo 3").await;
+        assert_eq!(contents(server, "k").await, "k good");
     })
     .await;
 }

@@ -1,10 +1,10 @@
-//! Reads many single keys in few transactions, and knows how large a transaction may be.
+//! Reads many single keys in few transactions.
 
 use bytes::Bytes;
 use keystead_client::{Client, Error, KeyRange, KeyValue, Kind, Op, OpResult, Range, Txn};
 
 /// The operations of one transaction: what servers allow by default.
-pub(crate) const OPERATIONS: usize = 128;
+const OPERATIONS: usize = 128;
 
 /// Whether the server has refused a transaction that it may take in parts.
 pub(crate) fn is_too_large(error: &Error) -> bool {

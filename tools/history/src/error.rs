@@ -5,7 +5,7 @@ use std::io;
 use chrono::{DateTime, SecondsFormat, Utc};
 use keystead_backup::ChainId;
 
-/// Why an operation failed. Only after [`Error::Interrupted`] may keys have been changed.
+/// Why an operation failed. Only after [`Error::Interrupted`] and [`Error::Conflict`] may keys have been changed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A call to the cluster failed.
@@ -19,6 +19,55 @@ pub enum Error {
         /// The error of the call.
         cause: keystead_client::Error,
     },
+    /// Another client has written a key since the plan read it.
+    #[error("another client changed one of the keys meanwhile; {}, and the command is safe to repeat", changed(*written))]
+    Conflict {
+        /// The keys that earlier parts of a split plan have written.
+        written: usize,
+    },
+    /// The writes exceed one request.
+    #[error(
+        "the changes of {keys} keys do not fit into one revision ({cause}), so no key was changed; --split allows several revisions"
+    )]
+    TooLarge {
+        /// The number of writes.
+        keys: usize,
+        /// The server's refusal.
+        cause: keystead_client::Error,
+    },
+    /// One write alone exceeds a request.
+    #[error("the value of {key:?} is too large ({cause}), so no key was changed")]
+    ValueTooLarge {
+        /// Its key.
+        key: String,
+        /// The server's refusal.
+        cause: keystead_client::Error,
+    },
+    /// The store would be full before the last write.
+    #[error(
+        "the changes need {needed_bytes} bytes, but only {free_bytes} of the cluster's quota are free, so no key was changed"
+    )]
+    Quota {
+        /// The size of the keys and values.
+        needed_bytes: usize,
+        /// The quota less the space in use.
+        free_bytes: usize,
+    },
+    /// A prefix without its final slash matches a key that the user probably did not mean.
+    #[error(
+        "the prefix {prefix:?} would also change {key:?}; end it with a slash, or add --raw-prefix to include such keys"
+    )]
+    Neighbour {
+        /// The prefix.
+        prefix: String,
+        /// The first such key.
+        key: String,
+    },
+    /// A prefix with a separator would replace one without.
+    #[error(
+        "the file's prefix {0:?} lacks the final slash that the new one has; add it in the file, or add --raw-prefix"
+    )]
+    UnevenPrefixes(String),
     /// The server sent what cannot be decoded.
     #[error("the server's answer is malformed: {0}")]
     Malformed(#[from] prost::DecodeError),
@@ -45,9 +94,12 @@ pub enum Error {
         "this state in the backup comes from another cluster; if this one was restored from that one, add --chain {0}"
     )]
     OtherCluster(ChainId),
-    /// A file is not one that can be imported.
-    #[error("{0}")]
-    File(#[from] serde_json::Error),
+    /// A file in JSON cannot be imported.
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    /// A file in YAML cannot be imported.
+    #[error(transparent)]
+    Yaml(#[from] keystead_yaml::Error),
     /// A file has a key that lacks its prefix.
     #[error("the key {key:?} does not begin with the file's prefix {prefix:?}")]
     OutsidePrefix {
@@ -69,6 +121,13 @@ impl Error {
     pub fn needs_backup(&self) -> bool {
         use Error::*;
         matches!(self, Unsupported | Disabled | TooEarly(_) | Compacted(_))
+    }
+}
+
+fn changed(keys: usize) -> String {
+    match keys {
+        0 => "no key was changed".to_owned(),
+        _ => format!("{keys} keys were changed before"),
     }
 }
 

@@ -10,7 +10,7 @@
 //!   }
 //! }
 //! ```
-//! In a key, `\xNN` stands for a byte.
+//! In a key, `\xNN` stands for a byte. `import` also reads the same structure in YAML.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -19,7 +19,7 @@ use std::io::{self, Write};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use serde::de::{Error as _, MapAccess, Visitor};
+use serde::de::{DeserializeSeed, Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
@@ -47,12 +47,15 @@ struct Stored {
 }
 
 impl File {
-    /// Parses the text of a file.
+    /// Parses the text of a file: as JSON if it begins with `{`, and otherwise as YAML.
     ///
     /// # Errors
-    /// [`Error::File`] and [`Error::OutsidePrefix`].
+    /// [`Error::Json`], [`Error::Yaml`] and [`Error::OutsidePrefix`].
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let Stored { prefix, keys } = serde_json::from_str(text)?;
+        let Stored { prefix, keys } = match text.trim_start().starts_with('{') {
+            true => serde_json::from_str(text)?,
+            false => keystead_yaml::from_str(text)?,
+        };
         let prefix = prefix.map(|prefix| unescape(&prefix));
         let required = prefix.clone().unwrap_or_default();
         match keys.keys().find(|key| !key.starts_with(&required)) {
@@ -65,8 +68,7 @@ impl File {
     }
 
     /// Replaces the prefix of all keys.
-    #[must_use]
-    pub fn moved_to(self, prefix: Bytes) -> Self {
+    pub(crate) fn moved_to(self, prefix: Bytes) -> Self {
         let old_bytes = self.prefix.map_or(0, |old| old.len());
         let moved = |key: Bytes| Bytes::from([&prefix[..], &key[old_bytes..]].concat());
         let keys = self
@@ -81,7 +83,7 @@ impl File {
 }
 
 /// Reads the keys one by one, so that an error has its line, and a repeated key is noticed.
-fn read_keys<'de, D: Deserializer<'de>>(json: D) -> Result<BTreeMap<Bytes, Bytes>, D::Error> {
+fn read_keys<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<Bytes, Bytes>, D::Error> {
     struct Keys;
 
     impl<'de> Visitor<'de> for Keys {
@@ -93,21 +95,34 @@ fn read_keys<'de, D: Deserializer<'de>>(json: D) -> Result<BTreeMap<Bytes, Bytes
 
         fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
             let mut keys = BTreeMap::new();
-            while let Some((key, value)) = map.next_entry::<String, Value>()? {
+            while let Some(key) = map.next_key::<String>()? {
                 let refused = |problem| A::Error::custom(format_args!("the key {key:?} {problem}"));
-                let value = read_value(value).map_err(&refused)?;
+                let value = map.next_value_seed(ValueOf(&key))?;
                 if key.is_empty() {
-                    return Err(refused("is empty".to_owned()));
+                    return Err(refused("is empty"));
                 }
                 if keys.insert(unescape(&key), value).is_some() {
-                    return Err(refused("occurs twice".to_owned()));
+                    return Err(refused("occurs twice"));
                 }
             }
             Ok(keys)
         }
     }
 
-    json.deserialize_map(Keys)
+    // YAML that was cut off after `keys:` must not count as an empty map, which --prune would act on.
+    from.deserialize_any(Keys)
+}
+
+/// Reads the value of this key. An error in here gets the line of that value.
+struct ValueOf<'a>(&'a str);
+
+impl<'de> DeserializeSeed<'de> for ValueOf<'_> {
+    type Value = Bytes;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Bytes, D::Error> {
+        let refused = |problem| D::Error::custom(format_args!("the key {:?} {problem}", self.0));
+        read_value(Value::deserialize(from)?).map_err(refused)
+    }
 }
 
 /// A number or an object is refused, because it has many spellings and a value has one.
@@ -212,6 +227,10 @@ fn escaped_byte(text: &[u8]) -> Option<u8> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::{btree_map, vec};
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
     use super::*;
 
     fn written(keys: &[(&[u8], &[u8])]) -> String {
@@ -247,28 +266,33 @@ mod tests {
         assert_eq!(text, expected);
     }
 
-    #[test]
-    fn any_bytes_are_read_as_they_were_written() {
-        let odd: [&[u8]; 9] = [
-            b"",
-            b"\n\n",
-            b"\\x41",
-            b"\\\\x5c",
-            b"\\x4\xff",
-            b"\\\xff",
-            b"\"\0",
-            b"\xc3",
-            b"a\n\nb",
+    /// Random bytes, and those that the format treats specially.
+    fn bytes() -> impl Strategy<Value = Vec<u8>> {
+        let special = [
+            "\n", "\r", "\\", "x", "5c", "41", "\"", "\0", "é", "\u{85}", "\u{feff}", " ",
         ];
-        for bytes in odd {
-            let key = [b"a/", bytes].concat();
-            let file = File::parse(&written(&[(&key, bytes)])).expect("a file");
-            assert_eq!(
-                Vec::from_iter(file.keys),
-                [(Bytes::from(key), Bytes::from(bytes))]
-            );
+        let special = select(special.to_vec()).prop_map(|it| it.as_bytes().to_vec());
+        vec(prop_oneof![9 => special, 1 => vec(any::<u8>(), 1)], 0..6).prop_map(|it| it.concat())
+    }
+
+    proptest! {
+        #[test]
+        fn any_keys_are_read_as_they_were_written(keys in btree_map(bytes(), bytes(), 0..8)) {
+            let keys = keys.into_iter().map(|(key, value)| ([b"a/", &key[..]].concat().into(), value.into()));
+            let keys: BTreeMap<Bytes, Bytes> = keys.collect();
+            let text = written(&Vec::from_iter(keys.iter().map(|(key, value)| (&key[..], &value[..]))));
+            prop_assert_eq!(File::parse(&text).expect(&text).keys, keys);
         }
-        assert!(File::parse(&written(&[])).expect("a file").keys.is_empty());
+    }
+
+    #[test]
+    fn a_file_in_yaml_means_the_same_as_in_json() {
+        let yaml = "prefix: a/\nkeys:\n  a/x: &x '1.10'\n  <<: {a/y: *x}\n  a/z: |\n    one\n";
+        let json = r#"{"prefix": "a/", "keys": {"a/x": "1.10", "a/y": "1.10", "a/z": "one\n"}}"#;
+        assert_eq!(
+            File::parse(yaml).expect("YAML"),
+            File::parse(json).expect("JSON")
+        );
     }
 
     #[test]
@@ -291,6 +315,13 @@ mod tests {
             ),
             (r#"{"a": "b"}"#, "expected `prefix` or `keys`"),
             (r#"{"keys": {"a": "b""#, "EOF"),
+            (
+                "keys:\n  a: x\n  b: 80",
+                "line 3: b: the key \"b\" must have",
+            ),
+            ("keys:\n  a: ! test", "line 2: YAML takes a leading `!`"),
+            ("prefix: a/\nkeys:", "line 2: keys: invalid type"),
+            ("", "missing field `keys`"),
         ] {
             let error = File::parse(text).expect_err(text).to_string();
             assert!(error.contains(expected), "{error}");

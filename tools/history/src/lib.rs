@@ -3,16 +3,18 @@
 //! ```text
 //! listing   the History service, or a watch on etcd ─► changes, newest first
 //! undo      the cluster's history, or a backup ─┐
-//! transfer  a file ─────────────────────────────┴─► Plan ─► transactions that compare each key with what the plan has read
+//! transfer  a file ─────────────────────────────┴─► Plan ─► commit: one transaction that compares each key
 //! ```
 //! All but the times and authors work on etcd too.
 
 mod batches;
+mod commit;
 mod error;
 mod file;
 mod listing;
 mod past;
 mod plan;
+mod prefix;
 mod service;
 mod transfer;
 mod undo;
@@ -22,6 +24,7 @@ pub use error::Error;
 pub use file::File;
 pub use listing::{Authors, Listing, Query, list};
 pub use plan::{Action, Item, Plan, Report};
+pub use prefix::Prefix;
 pub use service::{enable, revision_at};
-pub use transfer::{Exported, export, import};
+pub use transfer::{Exported, Import, export};
 pub use undo::{Undo, When};

@@ -1,6 +1,6 @@
 //! Reads what keys were: from the cluster's history, or from a backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use keystead_backup::{Archive, State, Target};
@@ -20,7 +20,8 @@ pub(crate) type Keys = BTreeMap<Bytes, KeyValue>;
 pub(crate) struct Touched {
     pub key: Bytes,
     pub before: Option<KeyValue>,
-    pub deleted: bool,
+    /// `None` if the revision has deleted it.
+    pub after: Option<Bytes>,
 }
 
 /// The keys of a range at `revision`, or now for 0.
@@ -53,20 +54,26 @@ pub(crate) async fn touched(
         client.range(count).await.map_err(compacted(earlier))?;
     }
     let listing = list(client, &Query::all(keys.clone(), revision..=revision)).await?;
-    // If a transaction has changed a key twice, the last change counts.
-    let changes = listing.changes.into_iter().rev();
-    let changes: BTreeMap<_, _> = changes.map(|it| (it.key, it.deleted)).collect();
     if listing.compacted.is_some() {
         return Err(Error::Compacted(earlier));
     }
-    let names = Vec::from_iter(changes.keys().cloned());
-    let before = batches::read(client, &names, earlier).await;
-    let touched = changes.into_iter().zip(before.map_err(compacted(earlier))?);
-    let touched = touched.map(|((key, deleted), before)| Touched {
-        key,
-        before,
-        deleted,
-    });
+    // A transaction can change a key twice.
+    let names = BTreeSet::from_iter(listing.changes.into_iter().map(|it| it.key));
+    let names = Vec::from_iter(names);
+    let read = async |at| {
+        batches::read(client, &names, at)
+            .await
+            .map_err(compacted(earlier))
+    };
+    let states = read(earlier).await?.into_iter().zip(read(revision).await?);
+    let touched = names
+        .iter()
+        .zip(states)
+        .map(|(key, (before, after))| Touched {
+            key: key.clone(),
+            before,
+            after: after.map(|kv| kv.value),
+        });
     Ok(touched.collect())
 }
 
@@ -109,7 +116,7 @@ impl Backup<'_> {
                 touched.push(Touched {
                     before: get(&before, &kv.key)?,
                     key: kv.key,
-                    deleted: false,
+                    after: Some(kv.value),
                 });
             }
             Ok(())
@@ -119,7 +126,7 @@ impl Backup<'_> {
                 touched.push(Touched {
                     key: kv.key.clone(),
                     before: Some(kv),
-                    deleted: true,
+                    after: None,
                 });
             }
             Ok(())

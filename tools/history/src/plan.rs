@@ -1,16 +1,14 @@
 //! The writes that bring keys to a wanted state, and their execution.
 //!
 //! Every write compares its key with what the plan has read, so it overwrites nothing that the plan has not seen. A key
-//! that is as wanted needs no write, so a plan that was interrupted can be made and applied again.
+//! that is as wanted needs no write, so after an error a plan can be made and applied again.
 
 use bytes::Bytes;
-use keystead_client::{Client, Compare, Delete, KeyRange, KeyValue, Op, Put, Relation, Txn};
+use keystead_client::{Client, KeyValue};
 
-use crate::batches::{OPERATIONS, is_too_large};
+use crate::commit::{Write, commit};
 use crate::error::Error;
-
-/// A transaction ends before it exceeds this size. Servers take 1.5 MiB by default.
-const TRANSACTION_BYTES: usize = 1 << 20;
+use crate::prefix::Prefix;
 
 /// What must be written. Nothing is, until it is [applied](Self::apply).
 #[derive(Debug, Default)]
@@ -54,17 +52,6 @@ pub enum Action {
     KeepLeased,
 }
 
-#[derive(Debug)]
-struct Write {
-    /// Its place in the report.
-    item: usize,
-    key: Bytes,
-    /// `None` deletes the key.
-    value: Option<Bytes>,
-    /// The revision that the key must still have; 0 if it must not exist.
-    expected: i64,
-}
-
 /// One key that a plan must consider.
 pub(crate) struct Wanted {
     pub key: Bytes,
@@ -106,7 +93,6 @@ impl Plan {
         });
         if obstacle.is_none() {
             self.writes.push(Write {
-                item: self.report.items.len(),
                 key: key.clone(),
                 value,
                 expected: now.map_or(0, |kv| kv.mod_revision),
@@ -115,62 +101,26 @@ impl Plan {
         self.report.items.push(Item { key, action });
     }
 
+    /// Refuses a plan that would change a neighbour of the prefix.
+    pub(crate) fn within(self, prefix: &Prefix) -> Result<Plan, Error> {
+        self.writes
+            .iter()
+            .try_for_each(|write| prefix.check(&write.key))?;
+        Ok(self)
+    }
+
     /// What applying the plan would do.
     pub fn preview(self) -> Report {
         self.report
     }
 
-    /// Makes the writes, in one transaction if they fit. A key that has changed since the plan was made stays.
+    /// Makes all writes in one revision. With `may_split`, writes that exceed one request take several revisions.
     ///
     /// # Errors
-    /// [`Error::Interrupted`].
-    pub async fn apply(mut self, client: &Client) -> Result<Report, Error> {
-        let (mut rest, mut written) = (&self.writes[..], 0);
-        let (mut allowed, mut most) = (OPERATIONS, OPERATIONS);
-        while !rest.is_empty() {
-            let some = next_batch(rest, most);
-            let txn = Txn::when(some.iter().map(Write::compare)).then(some.iter().map(Write::op));
-            match client.txn(txn).await {
-                Ok(answer) if answer.succeeded => {
-                    let revision = answer.header.revision;
-                    self.report.revisions.get_or_insert((revision, revision)).1 = revision;
-                    (rest, written) = (&rest[some.len()..], written + some.len());
-                    most = allowed.min(2 * most);
-                }
-                Ok(_) if some.len() > 1 => most = some.len() / 2,
-                Ok(_) => {
-                    self.report.items[some[0].item].action = Action::KeepLater(None);
-                    rest = &rest[1..];
-                }
-                Err(error) if is_too_large(&error) && some.len() > 1 => {
-                    (allowed, most) = (some.len() / 2, some.len() / 2);
-                }
-                Err(cause) => return Err(Error::Interrupted { written, cause }),
-            }
-        }
+    /// [`Error::Conflict`] and [`Error::Interrupted`] say how many keys were changed. After [`Error::TooLarge`],
+    /// [`Error::ValueTooLarge`], [`Error::Quota`] and [`Error::Cluster`], none was.
+    pub async fn apply(mut self, client: &Client, may_split: bool) -> Result<Report, Error> {
+        self.report.revisions = commit(client, &self.writes, may_split).await?;
         Ok(self.report)
-    }
-}
-
-/// The first writes that fit into one transaction: at least one.
-fn next_batch(writes: &[Write], most: usize) -> &[Write] {
-    let mut bytes = 0;
-    let fitting = writes.iter().take(most).take_while(|write| {
-        bytes += 2 * write.key.len() + write.value.as_ref().map_or(0, Bytes::len);
-        bytes <= TRANSACTION_BYTES
-    });
-    &writes[..fitting.count().max(1)]
-}
-
-impl Write {
-    fn compare(&self) -> Compare {
-        Compare::mod_revision(self.key.clone(), Relation::Equal, self.expected)
-    }
-
-    fn op(&self) -> Op {
-        match &self.value {
-            Some(value) => Op::Put(Put::new(self.key.clone(), value.clone())),
-            None => Op::Delete(Delete::new(KeyRange::key(self.key.clone()))),
-        }
     }
 }

@@ -8,6 +8,7 @@ use keystead_client::{Client, KeyRange, Scan};
 use crate::error::Error;
 use crate::file::{File, Writer};
 use crate::plan::{Plan, Wanted};
+use crate::prefix::Prefix;
 use crate::{batches, past};
 
 /// What an export has written.
@@ -17,6 +18,8 @@ pub struct Exported {
     pub keys: usize,
     /// The keys that were left out because they have a lease.
     pub leased: usize,
+    /// The keys in the file that only begin like the prefix, as `app2/db` does with `app`.
+    pub neighbours: usize,
     /// The revision at which they were read.
     pub revision: i64,
 }
@@ -36,11 +39,16 @@ pub async fn export(
     // A call that is refused leaves no output.
     let mut next = scanner.next().await?;
     let mut file = Writer::begin(out, &prefix)?;
-    let (mut keys, mut leased) = (0, 0);
+    let prefix = Prefix {
+        bytes: prefix,
+        is_raw: false,
+    };
+    let (mut keys, mut leased, mut neighbours) = (0, 0, 0);
     while let Some(kv) = next {
         if kv.lease == 0 {
             file.add(&kv.key, &kv.value)?;
             keys += 1;
+            neighbours += usize::from(prefix.check(&kv.key).is_err());
         } else {
             leased += 1;
         }
@@ -50,35 +58,78 @@ pub async fn export(
     Ok(Exported {
         keys,
         leased,
+        neighbours,
         revision: scanner.revision(),
     })
 }
 
-/// Plans to write the keys of a file. With `prune`, all other keys with the file's prefix are deleted.
-///
-/// # Errors
-/// [`Error::NoPrefix`] and [`Error::Cluster`].
-pub async fn import(client: &Client, file: File, prune: bool) -> Result<Plan, Error> {
-    let File { prefix, mut keys } = file;
-    let mut names = Vec::from_iter(keys.keys().cloned());
-    let now = if prune {
-        let prefix = KeyRange::prefix(prefix.ok_or(Error::NoPrefix)?);
-        let mut now = past::keys(client, &prefix, 0).await?;
-        names.extend(now.keys().cloned());
-        names.sort();
-        names.dedup();
-        names.iter().map(|key| now.remove(key)).collect()
-    } else {
-        batches::read(client, &names, 0).await?
-    };
-    let mut plan = Plan::default();
-    for (key, now) in names.into_iter().zip(now) {
-        let wanted = Wanted {
-            value: keys.remove(&key),
-            key,
-            was_leased: false,
+/// How a file is imported.
+#[derive(Clone, Debug, Default)]
+pub struct Import {
+    /// What replaces the file's prefix.
+    pub prefix: Option<Bytes>,
+    /// See [`Prefix::is_raw`].
+    pub is_prefix_raw: bool,
+    /// Whether the keys with the prefix that the file lacks are deleted.
+    pub prune: bool,
+}
+
+impl Import {
+    /// Plans to write the keys of a file.
+    ///
+    /// # Errors
+    /// [`Error::NoPrefix`], [`Error::UnevenPrefixes`], [`Error::Neighbour`] and [`Error::Cluster`].
+    pub async fn plan(&self, client: &Client, file: File) -> Result<Plan, Error> {
+        let File { prefix, mut keys } = self.moved(file)?;
+        let mut names = Vec::from_iter(keys.keys().cloned());
+        let now = if self.prune {
+            let prefix = self.prefix(prefix.ok_or(Error::NoPrefix)?);
+            let mut now = past::keys(client, &prefix.range(), 0).await?;
+            for kv in now
+                .values()
+                .filter(|kv| kv.lease == 0 && !keys.contains_key(&kv.key))
+            {
+                prefix.check(&kv.key)?;
+            }
+            names.extend(now.keys().cloned());
+            names.sort();
+            names.dedup();
+            names.iter().map(|key| now.remove(key)).collect()
+        } else {
+            batches::read(client, &names, 0).await?
         };
-        plan.add(wanted, now.as_ref(), None);
+        let mut plan = Plan::default();
+        for (key, now) in names.into_iter().zip(now) {
+            let wanted = Wanted {
+                value: keys.remove(&key),
+                key,
+                was_leased: false,
+            };
+            plan.add(wanted, now.as_ref(), None);
+        }
+        Ok(plan)
     }
-    Ok(plan)
+
+    /// A slash that only one of the prefixes has would turn `staging/db` into `appdb` or `app//db`.
+    fn moved(&self, file: File) -> Result<File, Error> {
+        let Some(new) = self.prefix.clone().map(|it| self.prefix(it)) else {
+            return Ok(file);
+        };
+        let old = self.prefix(file.prefix.clone().unwrap_or_default());
+        if old.is_ambiguous() && new.bytes.ends_with(b"/") {
+            return Err(Error::UnevenPrefixes(
+                String::from_utf8_lossy(&old.bytes).into_owned(),
+            ));
+        }
+        let file = file.moved_to(new.bytes.clone());
+        file.keys.keys().try_for_each(|key| new.check(key))?;
+        Ok(file)
+    }
+
+    fn prefix(&self, bytes: Bytes) -> Prefix {
+        Prefix {
+            bytes,
+            is_raw: self.is_prefix_raw,
+        }
+    }
 }

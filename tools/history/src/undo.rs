@@ -1,17 +1,14 @@
 //! Plans to take back one revision, or all changes of some keys since a point in the past.
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use keystead_backup::{Archive, Target};
-use keystead_client::{Client, KeyRange, Range};
+use keystead_client::{Client, Range};
 
 use crate::batches;
 use crate::error::Error;
-use crate::listing::{Query, list};
 use crate::past::{self, Backup, Keys, Touched};
 use crate::plan::{Action, Plan, Wanted};
+use crate::prefix::Prefix;
 use crate::service::revision_at;
 
 /// A point in the past.
@@ -28,7 +25,7 @@ pub struct Undo<'a> {
     /// The cluster.
     pub client: &'a Client,
     /// The only keys to read and change.
-    pub keys: KeyRange,
+    pub prefix: Prefix,
     /// What to read if the cluster no longer has the state.
     pub backup: Option<&'a Archive>,
     /// Whether later writes are overwritten too.
@@ -36,43 +33,29 @@ pub struct Undo<'a> {
 }
 
 impl Undo<'_> {
-    /// Plans to give the keys that `revision` has changed the state that they had before it. A key that was written or
-    /// deleted later stays.
+    /// Plans to give the keys that `revision` has changed the state that they had before it. A key stays if its value is
+    /// no longer the one that the revision left. Its revision does not count, so that undos can follow each other.
     ///
     /// # Errors
-    /// [`Error::Compacted`] without a backup, [`Error::Backup`], [`Error::OtherCluster`] and [`Error::Cluster`].
+    /// [`Error::Compacted`] without a backup, [`Error::Backup`], [`Error::OtherCluster`], [`Error::Neighbour`] and
+    /// [`Error::Cluster`].
     pub async fn revision(&self, revision: i64) -> Result<Plan, Error> {
-        let touched = match past::touched(self.client, &self.keys, revision).await {
-            Err(error) => {
-                self.backup(error)
-                    .await?
-                    .touched(&self.keys, revision)
-                    .await?
-            }
+        let keys = self.prefix.range();
+        let touched = match past::touched(self.client, &keys, revision).await {
             Ok(touched) => touched,
+            Err(error) => self.backup(error).await?.touched(&keys, revision).await?,
         };
         let names = Vec::from_iter(touched.iter().map(|it| it.key.clone()));
         let now = batches::read(self.client, &names, 0).await?;
-        let still_deleted = touched.iter().zip(&now);
-        let still_deleted = still_deleted.filter(|(it, now)| it.deleted && now.is_none());
-        let still_deleted = Vec::from_iter(still_deleted.map(|(it, _)| &it.key));
-        let deleted_again = self.changed_after(&still_deleted, revision).await?;
         let mut plan = Plan::default();
-        for (touched, now) in touched.into_iter().zip(now) {
-            let Touched {
-                key,
-                before,
-                deleted,
-            } = touched;
-            let later = match &now {
-                Some(kv) => (kv.mod_revision != revision).then_some(Some(kv.mod_revision)),
-                None if deleted => deleted_again.get(&key).map(|revision| Some(*revision)),
-                None => Some(None),
-            };
-            let obstacle = later.filter(|_| !self.force).map(Action::KeepLater);
-            plan.add(Wanted::as_before(key, before), now.as_ref(), obstacle);
+        for (Touched { key, before, after }, now) in touched.into_iter().zip(&now) {
+            let now = now.as_ref();
+            let is_later = now.map(|kv| &kv.value) != after.as_ref();
+            let keep = Action::KeepLater(now.map(|kv| kv.mod_revision));
+            let obstacle = (is_later && !self.force).then_some(keep);
+            plan.add(Wanted::as_before(key, before), now, obstacle);
         }
-        Ok(plan)
+        plan.within(&self.prefix)
     }
 
     /// Plans to give all keys the state that they had then, and returns the revision of that state. Every value that was
@@ -88,10 +71,13 @@ impl Undo<'_> {
                     When::Revision(revision) => Target::Revision(revision),
                     When::Time(time) => Target::Time(time.into()),
                 };
-                self.backup(error).await?.keys(&self.keys, target).await?
+                self.backup(error)
+                    .await?
+                    .keys(&self.prefix.range(), target)
+                    .await?
             }
         };
-        let now = past::keys(self.client, &self.keys, 0).await?;
+        let now = past::keys(self.client, &self.prefix.range(), 0).await?;
         let mut names = Vec::from_iter(then.keys().chain(now.keys()).cloned());
         names.sort();
         names.dedup();
@@ -102,7 +88,7 @@ impl Undo<'_> {
             let obstacle = later.map(|kv| Action::KeepLater(Some(kv.mod_revision)));
             plan.add(Wanted::as_before(key, before), now, obstacle);
         }
-        Ok((plan, revision))
+        Ok((plan.within(&self.prefix)?, revision))
     }
 
     async fn keys_in_cluster(&self, when: When) -> Result<(Keys, i64), Error> {
@@ -110,26 +96,8 @@ impl Undo<'_> {
             When::Revision(revision) => revision,
             When::Time(time) => revision_at(self.client, time, false).await?,
         };
-        let keys = past::keys(self.client, &self.keys, revision).await?;
+        let keys = past::keys(self.client, &self.prefix.range(), revision).await?;
         Ok((keys, revision))
-    }
-
-    /// The last change after `revision` of those of these ascending keys that have one.
-    async fn changed_after(
-        &self,
-        keys: &[&Bytes],
-        revision: i64,
-    ) -> Result<BTreeMap<Bytes, i64>, Error> {
-        let (Some(first), Some(last)) = (keys.first(), keys.last()) else {
-            return Ok(BTreeMap::new());
-        };
-        let range = match first == last {
-            true => KeyRange::key(Bytes::clone(first)),
-            false => KeyRange::between(Bytes::clone(first), [&last[..], b"\0"].concat()),
-        };
-        let later = list(self.client, &Query::all(range, revision + 1..=i64::MAX)).await?;
-        let oldest_first = later.changes.into_iter().rev();
-        Ok(oldest_first.map(|it| (it.key, it.revision)).collect())
     }
 
     /// The backup, if there is one and `error` says that the cluster lacks the state.
@@ -139,7 +107,7 @@ impl Undo<'_> {
         };
         let count = Range {
             count_only: true,
-            ..Range::new(self.keys.clone())
+            ..Range::new(self.prefix.range())
         };
         Ok(Backup {
             archive,

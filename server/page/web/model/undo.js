@@ -1,9 +1,8 @@
-// What it takes to undo one revision for some keys. The rules are those of `keystead undo`: a key that was changed later
-// stays, and so does one with a lease.
+// What it takes to undo one revision for some keys. The rules are those of `keystead undo`: a key stays if it has a lease,
+// or if its value is no longer the one that the revision left.
 
 import { readChanges } from "../api/changes.js";
 import { readKeys, readRange } from "../api/kv.js";
-import { keyRange } from "../api/ranges.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Range } from "../api/ranges.js" */
@@ -31,13 +30,7 @@ export async function planUndo(range, revision, signal) {
   const read = async (/** @type {bigint} */ at) =>
     new Map((await readKeys(keys, signal, at)).map((entry) => [entry.key, entry]));
   const [before, after, now] = [await read(revision - 1n), await read(revision), await read(0n)];
-  const steps = [];
-  for (const key of keys) {
-    const step = stepOf(key, before.get(key), after.get(key), now.get(key));
-    if (step?.action === "create" && (await changedAfter(key, revision, signal))) step.action = "later";
-    if (step) steps.push(step);
-  }
-  return steps;
+  return keys.flatMap((key) => stepOf(key, before.get(key), after.get(key), now.get(key)) ?? []);
 }
 
 /**
@@ -56,17 +49,6 @@ async function touchedKeys(range, revision, signal) {
 }
 
 /**
- * A key that does not exist may have been created and deleted again.
- * @param {Bytes} key
- * @param {bigint} revision
- * @param {AbortSignal} signal
- */
-async function changedAfter(key, revision, signal) {
-  const later = await readChanges(keyRange(key), { limit: 1, min_revision: revision + 1n }, signal);
-  return Boolean(later?.changes.length);
-}
-
-/**
  * @param {Bytes} key
  * @param {KeyValue | undefined} before
  * @param {KeyValue | undefined} after
@@ -77,6 +59,6 @@ export function stepOf(key, before, after, now) {
   if (before?.value === now?.value || before?.modRevision === after?.modRevision) return undefined;
   const step = { key, value: before?.value, modRevision: now?.modRevision ?? 0n };
   if (before?.lease || now?.lease) return { ...step, action: "leased" };
-  if (now?.modRevision !== after?.modRevision) return { ...step, action: "later" };
+  if (now?.value !== after?.value) return { ...step, action: "later" };
   return { ...step, action: !before ? "delete" : now ? "update" : "create" };
 }

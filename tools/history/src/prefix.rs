@@ -1,0 +1,75 @@
+//! The prefix that limits an undo or an import. One without its final slash also matches its neighbours: `app` matches
+//! `app2/db`. That is usually a typing mistake, so a plan that would change a neighbour is refused.
+
+use bytes::Bytes;
+use keystead_client::KeyRange;
+
+use crate::error::Error;
+
+/// The keys that a command may change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Prefix {
+    /// What the keys begin with. Empty for all keys.
+    pub bytes: Bytes,
+    /// The user does mean every key that begins with these bytes.
+    pub is_raw: bool,
+}
+
+impl Prefix {
+    pub(crate) fn range(&self) -> KeyRange {
+        KeyRange::prefix(self.bytes.clone())
+    }
+
+    /// Whether it may end in the middle of a name. Any punctuation counts as a separator.
+    pub(crate) fn is_ambiguous(&self) -> bool {
+        !self.is_raw
+            && self
+                .bytes
+                .last()
+                .is_some_and(|it| !it.is_ascii_punctuation())
+    }
+
+    /// Checks a key that begins with the prefix.
+    ///
+    /// # Errors
+    /// [`Error::Neighbour`].
+    pub(crate) fn check(&self, key: &[u8]) -> Result<(), Error> {
+        match key.get(self.bytes.len()) {
+            Some(next) if *next != b'/' && self.is_ambiguous() => Err(Error::Neighbour {
+                prefix: String::from_utf8_lossy(&self.bytes).into_owned(),
+                key: String::from_utf8_lossy(key).into_owned(),
+            }),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_key_that_continues_the_last_name_is_a_neighbour() {
+        for (prefix, key, is_neighbour) in [
+            ("app", "app2/db", true),
+            ("app", "app-staging/db", true),
+            ("config/db", "config/db2", true),
+            ("grü", "grün", true),
+            ("app", "app", false),
+            ("app", "app/db", false),
+            ("app/", "app/db", false),
+            ("app.", "app.db", false),
+            ("", "app", false),
+        ] {
+            let check = |is_raw| {
+                Prefix {
+                    bytes: prefix.into(),
+                    is_raw,
+                }
+                .check(key.as_bytes())
+            };
+            assert_eq!(check(false).is_err(), is_neighbour, "{prefix} {key}");
+            assert!(check(true).is_ok());
+        }
+    }
+}
