@@ -4,7 +4,8 @@
 use std::fs;
 
 use keystead_client::{Access, Client, KeyRange, Op, Permission, Put, Txn};
-use keystead_tests::{Kind, Server, eventually, keystead};
+use keystead_tests::{Kind, Server, eventually, keystead, skip};
+use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -169,6 +170,76 @@ async fn a_failed_reload_is_repeated_until_it_succeeds_even_by_the_next_process(
     command.logs("the file is current").await;
     assert!(folder.follow(server, &["--once"]).ended().await.success());
     assert_eq!(folder.read("reloaded"), "text\n");
+}
+
+#[tokio::test]
+async fn a_text_that_the_check_refuses_never_replaces_the_file() {
+    let server = &Server::keystead().await;
+    let client = &client(server);
+    let folder = Folder::with("{{ key('workers') }}\n");
+    let check = r#"--check-command=grep -qx '[0-9]*' "$1""#;
+    put(client, "workers", "4").await;
+    let command = folder.follow(server, &[check]);
+    folder.shows("reloaded", "4\n").await;
+    put(client, "workers", "four").await;
+    command.logs("the check command failed").await;
+    assert_eq!(
+        folder
+            .follow(server, &[check, "--once"])
+            .ended()
+            .await
+            .code(),
+        Some(1)
+    );
+    assert_eq!(folder.read("file"), "4\n");
+
+    put(client, "workers", "5").await;
+    command.logs("the file is current").await;
+    assert_eq!(folder.read("reloaded"), "4\n5\n");
+    assert_eq!(fs::read_dir(&folder.0).expect("it exists").count(), 3);
+    let without_file = folder.follow(server, &["--check-command=nginx -t"]);
+    without_file.logs("whose path is $1").await;
+}
+
+#[tokio::test]
+async fn a_new_file_has_the_acl_of_the_old_one_and_not_that_of_its_directory() {
+    let server = &Server::keystead().await;
+    let folder = Folder::with("{{ key('secret') }}");
+    let file = folder.path("file");
+    // Version 2, then the tag, permissions and id of the owner, one more user, the group, the mask and others.
+    let entries = [
+        (1, 6, !0),
+        (2, 4, 12345),
+        (4, 0, !0),
+        (16, 4, !0),
+        (32, 0, !0),
+    ];
+    let words = entries
+        .into_iter()
+        .flat_map(|(tag, permissions, id): (u32, u32, u32)| [tag | permissions << 16, id]);
+    let acl = Vec::from_iter([2].into_iter().chain(words).flat_map(u32::to_le_bytes));
+    let set = |path: &str, name: &str| setxattr(path, name, &acl, XattrFlags::empty());
+    let acl_after_change = async |secret| {
+        put(&client(server), "secret", secret).await;
+        assert!(
+            folder
+                .run(server, &[&file, "--once"])
+                .ended()
+                .await
+                .success()
+        );
+        let mut read = [0; 100];
+        let length = getxattr(&file, "system.posix_acl_access", &mut read).ok();
+        length.map(|length| read[..length].to_vec())
+    };
+    folder.write("file", "");
+    if set(&folder.path(""), "system.posix_acl_default").is_err() {
+        return skip("the temporary directory has no POSIX ACLs");
+    }
+    assert_eq!(acl_after_change("one").await, None);
+    removexattr(folder.path(""), "system.posix_acl_default").expect("it was set");
+    set(&file, "system.posix_acl_access").expect("ACLs work here");
+    assert_eq!(acl_after_change("two").await.as_ref(), Some(&acl));
 }
 
 #[tokio::test]

@@ -2,20 +2,21 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use keystead_client::text_file;
-use keystead_template::{Error, Output, Reload, Template, render};
+use keystead_template::{Error, Hook, Output, Template, render};
 use rustix::process::Signal;
 use tokio::sync::watch;
 
 use crate::child::{StopSignals, check_installed};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::{duration, service_log};
+use crate::output::Format;
+use crate::{duration, service_log, terminal};
 
 /// Far more than people write.
 const MAX_TEMPLATE_BYTES: u64 = 4 << 20;
@@ -34,7 +35,10 @@ pub struct TemplateCommand {
     /// The command to run after the file has changed, and its arguments. No shell reads them
     #[arg(last = true, requires = "file")]
     reload: Vec<OsString>,
-    /// Bring the file up to date once, and end
+    /// A shell command that must succeed before the file is replaced. $1 is a temporary file with the new text
+    #[arg(long, value_name = "SCRIPT", value_parser = check_script, requires = "file")]
+    check_command: Option<String>,
+    /// Bring the file up to date once, and exit
     #[arg(long)]
     once: bool,
     /// Render when nothing has changed for this long, or at the latest after four times as long
@@ -43,7 +47,7 @@ pub struct TemplateCommand {
     /// The file's permissions, such as 640 [default: those that it has]
     #[arg(long, value_name = "OCTAL", value_parser = mode, requires = "file")]
     mode: Option<u32>,
-    /// Kill a reload command that takes longer
+    /// Kill a check or reload command that takes longer
     #[arg(long, value_name = "DURATION", value_parser = time_limit, default_value = "30s")]
     reload_timeout: Duration,
 }
@@ -52,8 +56,11 @@ impl TemplateCommand {
     pub async fn run(self, context: Context) -> Result<()> {
         let template = load(&self.template)?;
         let Some(file) = self.file else {
+            if context.has_format_option && context.printer.format != Format::Simple {
+                return Err(context.printer.unsupported());
+            }
             let text = render(&context.client, template).await?;
-            let mut out = io::stdout().lock();
+            let mut out = terminal::Output::new(io::stdout().is_terminal());
             return Ok(out.write_all(text.as_bytes()).and_then(|()| out.flush())?);
         };
         if fs::canonicalize(&file).is_ok_and(|it| fs::canonicalize(&self.template).ok() == Some(it))
@@ -65,9 +72,14 @@ impl TemplateCommand {
         let mut output = Output::new(file);
         output.mode = self.mode;
         output.settle = self.settle;
+        output.check = self.check_command.map(|script| Hook {
+            program: "/bin/sh".into(),
+            arguments: ["-c", &script, "sh"].map(OsString::from).into(),
+            timeout: self.reload_timeout,
+        });
         if let [program, arguments @ ..] = &self.reload[..] {
             check_reload(program)?;
-            output.reload = Some(Reload {
+            output.reload = Some(Hook {
                 program: program.clone(),
                 arguments: arguments.to_vec(),
                 timeout: self.reload_timeout,
@@ -118,6 +130,16 @@ fn check_reload(program: &OsString) -> Result<()> {
         true => error.map_message(|it| format!("{it}; give each argument as a word of its own")),
         false => error,
     })
+}
+
+/// A check such as `nginx -t` would test the old file, and so accept every new one.
+fn check_script(text: &str) -> Result<String, &'static str> {
+    match ["$1", "${1", "$@"].iter().any(|it| text.contains(it)) {
+        true => Ok(text.to_owned()),
+        false => {
+            Err("the command must read the new file, whose path is $1; put it in single quotes")
+        }
+    }
 }
 
 fn mode(text: &str) -> Result<u32, &'static str> {

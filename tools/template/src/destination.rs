@@ -4,10 +4,13 @@
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use keystead_platform::{sync_all, sync_dir};
+use tempfile::TempPath;
+
+use crate::access;
 
 /// The permissions of a new file, before the umask.
 const NEW_MODE: u32 = 0o644;
@@ -44,13 +47,13 @@ impl Destination {
         })
     }
 
-    /// Gives the file this content, and marks a reload as due if `reloads`. Returns false if it had that content.
-    pub(crate) fn replace(&self, text: &str, mode: Option<u32>, reloads: bool) -> io::Result<bool> {
+    /// Writes a temporary file that can take the file's place. `None` if the file has that content and mode already.
+    pub(crate) fn stage(&self, text: &str, mode: Option<u32>) -> io::Result<Option<TempPath>> {
         let old = self.metadata()?;
         let old_mode = old.as_ref().map(|it| it.mode() & PERMISSION_BITS);
         let mode = mode.or(old_mode);
         if old.is_some() && mode == old_mode && fs::read(&self.path)? == text.as_bytes() {
-            return Ok(false);
+            return Ok(None);
         }
         // A secret is not readable for others before the file has its owner.
         let first_mode = Permissions::from_mode(mode.map_or(NEW_MODE, |_| 0o600));
@@ -61,19 +64,23 @@ impl Destination {
             .tempfile_in(&self.directory)?;
         new.write_all(text.as_bytes())?;
         if let Some(old) = &old {
-            keep_owner(new.as_file(), old);
+            access::copy(&self.path, old, new.as_file())?;
         }
         if let Some(mode) = mode {
             new.as_file()
                 .set_permissions(Permissions::from_mode(mode))?;
         }
         sync_all(new.as_file())?;
+        Ok(Some(new.into_temp_path()))
+    }
+
+    /// Puts a staged file in place, and marks a reload as due if `reloads`.
+    pub(crate) fn replace(&self, new: TempPath, reloads: bool) -> io::Result<()> {
         if reloads && !self.is_reload_due() {
             File::create_new(self.mark())?;
         }
         new.persist(&self.path)?;
-        sync_dir(&self.directory)?;
-        Ok(true)
+        sync_dir(&self.directory)
     }
 
     pub(crate) fn is_reload_due(&self) -> bool {
@@ -99,14 +106,6 @@ impl Destination {
     }
 }
 
-/// Only root may give a file away, but its owner may choose among the own groups.
-fn keep_owner(new: &File, old: &Metadata) {
-    let group = fchown(new, None, Some(old.gid()));
-    if let Err(error) = fchown(new, Some(old.uid()), None).and(group) {
-        tracing::warn!(%error, "the new file cannot have the owner and the group of the old one");
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Read;
@@ -115,6 +114,19 @@ mod tests {
 
     use super::*;
 
+    /// Returns whether the file has changed.
+    fn write(
+        destination: &Destination,
+        text: &str,
+        mode: Option<u32>,
+        reloads: bool,
+    ) -> io::Result<bool> {
+        let staged = destination.stage(text, mode)?;
+        staged.map_or(Ok(false), |it| {
+            destination.replace(it, reloads).map(|()| true)
+        })
+    }
+
     #[test]
     fn a_file_is_replaced_whole_behind_its_link_and_keeps_its_mode() -> io::Result<()> {
         let folder = tempfile::tempdir()?;
@@ -122,15 +134,15 @@ mod tests {
         let mode = || fs::metadata(&file).map(|it| it.mode() & PERMISSION_BITS);
         symlink("file", &link)?;
         let destination = Destination::at(&link)?;
-        assert!(destination.replace("old", Some(0o640), false)?);
+        assert!(write(&destination, "old", Some(0o640), false)?);
         let mut reader = File::open(&link)?;
-        assert!(!destination.replace("old", None, true)? && !destination.is_reload_due());
-        assert!(destination.replace("new", None, true)? && destination.is_reload_due());
+        assert!(!write(&destination, "old", None, true)? && !destination.is_reload_due());
+        assert!(write(&destination, "new", None, true)? && destination.is_reload_due());
         let mut seen = String::new();
         reader.read_to_string(&mut seen)?;
         assert_eq!([seen, fs::read_to_string(&file)?], ["old", "new"]);
         assert!(link.is_symlink() && mode()? == 0o640);
-        assert!(destination.replace("new", Some(0o600), true)? && mode()? == 0o600);
+        assert!(write(&destination, "new", Some(0o600), true)? && mode()? == 0o600);
         destination.reloaded()?;
         assert_eq!(fs::read_dir(&folder)?.count(), 2);
         Ok(())
@@ -142,7 +154,7 @@ mod tests {
         let socket = folder.path().join("socket");
         let _listener = UnixListener::bind(&socket)?;
         for path in [folder.path(), &socket] {
-            let refusal = Destination::at(path)?.replace("", None, false);
+            let refusal = Destination::at(path)?.stage("", None);
             assert!(refusal.is_err_and(|it| it.to_string() == "it is not a regular file"));
         }
         Ok(())

@@ -2,8 +2,8 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::process::ExitStatus;
-use std::time::Duration;
+
+use crate::hook::HookFailure;
 
 /// Why a file was not brought up to date. It keeps its old content, unless the error is one of the reload command.
 #[derive(Debug, thiserror::Error)]
@@ -49,13 +49,10 @@ pub enum Error {
         /// The system's error.
         cause: io::Error,
     },
-    /// The reload command could not be run.
-    #[error("cannot run the reload command: {0}")]
-    ReloadStart(io::Error),
-    /// The reload command reported a failure.
-    #[error("the reload command failed ({0})")]
-    ReloadStatus(ExitStatus),
-    /// The reload command took too long, and was killed.
-    #[error("the reload command did not end within {0:?}, and was killed")]
-    ReloadTimeout(Duration),
+    /// The check command did not accept the new text.
+    #[error("the check command {0}, so the file stays as it is")]
+    Check(HookFailure),
+    /// The file was replaced, but the reload command did not succeed.
+    #[error("the reload command {0}")]
+    Reload(HookFailure),
 }

@@ -2,7 +2,7 @@
 //! it.
 //!
 //! ```text
-//!   cluster ──reads at one revision──► Snapshot ◄──service(), key()── Template ──text──► Destination ──► Reload
+//!   cluster ──reads at one revision──► Snapshot ◄──service(), key()── Template ──text──► check ──► Destination ──► reload
 //!      │                                  ▲
 //!      └──watches of what was read──► changes::settled
 //! ```
@@ -21,16 +21,17 @@ macro_rules! failpoint {
     };
 }
 
+mod access;
 mod changes;
 mod destination;
 mod error;
+mod hook;
 mod language;
 mod output;
-mod reload;
 mod snapshot;
 
 pub use error::Error;
+pub use hook::{Hook, HookFailure};
 pub use language::Template;
 pub use output::Output;
-pub use reload::Reload;
 pub use snapshot::render;

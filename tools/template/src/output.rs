@@ -14,8 +14,8 @@ use tokio::time::sleep;
 use crate::changes;
 use crate::destination::Destination;
 use crate::error::Error;
+use crate::hook::Hook;
 use crate::language::Template;
-use crate::reload::Reload;
 use crate::snapshot::Snapshot;
 
 /// The pause after a failure. It doubles while the failures go on, unless the cluster is their cause.
@@ -38,18 +38,21 @@ pub struct Output {
     pub path: PathBuf,
     /// Its permissions. Without them it keeps those that it has.
     pub mode: Option<u32>,
+    /// The command that must accept each new text. Its last argument is the path of a temporary file with that text.
+    pub check: Option<Hook>,
     /// The command to run after each change of the file.
-    pub reload: Option<Reload>,
+    pub reload: Option<Hook>,
     /// How long the keys must stay unchanged before [`Output::follow`] renders again.
     pub settle: Duration,
 }
 
 impl Output {
-    /// A file without a reload command, which follows changes without a delay.
+    /// A file without commands, which follows changes without a delay.
     pub fn new(path: impl Into<PathBuf>) -> Output {
         Output {
             path: path.into(),
             mode: None,
+            check: None,
             reload: None,
             settle: Duration::ZERO,
         }
@@ -69,8 +72,8 @@ impl Output {
     /// `templates`. The cluster need not be reachable.
     ///
     /// # Errors
-    /// Before the file has been up to date once: a mistake in the template, a read that the cluster refuses, or a file
-    /// that cannot be written. All other errors are logged and tried again.
+    /// Before the file has been up to date once: a mistake in the template, a read that the cluster refuses, a failed
+    /// check, or a file that cannot be written. All other errors are logged and tried again.
     pub async fn follow(
         &self,
         client: &Client,
@@ -102,13 +105,29 @@ impl Output {
     }
 
     async fn write(&self, text: String) -> Result<(), Error> {
-        let (destination, mode, reloads) = (self.destination()?, self.mode, self.reload.is_some());
-        let replaced = spawn_blocking(move || destination.replace(&text, mode, reloads)).await;
-        let replaced = replaced.unwrap_or_else(|it| resume_unwind(it.into_panic()));
-        if replaced.map_err(|cause| self.cannot_write(cause))? {
-            tracing::info!(path = ?self.path, "wrote the file");
+        let (mode, reloads) = (self.mode, self.reload.is_some());
+        let Some(staged) = self.on_disk(move |it| it.stage(&text, mode)).await? else {
+            return Ok(());
+        };
+        if let Some(check) = &self.check {
+            check
+                .run(Some(staged.as_os_str()))
+                .await
+                .map_err(Error::Check)?;
         }
+        self.on_disk(move |it| it.replace(staged, reloads)).await?;
+        tracing::info!(path = ?self.path, "wrote the file");
         Ok(())
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        step: impl FnOnce(Destination) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let destination = self.destination()?;
+        let done = spawn_blocking(move || step(destination)).await;
+        let done = done.unwrap_or_else(|it| resume_unwind(it.into_panic()));
+        done.map_err(|cause| self.cannot_write(cause))
     }
 
     async fn reload_if_due(&self) -> Result<(), Error> {
@@ -116,7 +135,7 @@ impl Output {
         let Some(reload) = self.reload.as_ref().filter(|_| destination.is_reload_due()) else {
             return Ok(());
         };
-        reload.run().await?;
+        reload.run(None).await.map_err(Error::Reload)?;
         tracing::info!("ran the reload command");
         destination.reloaded().map_err(|it| self.cannot_write(it))
     }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use keystead_client::{Endpoint, Host, KeyValue, RegistryEntry};
-use minijinja::Value;
-use minijinja::value::Serde;
+use minijinja::{Error, State, Value};
+
+use super::json;
 
 /// The largest weight that HAProxy takes.
 const MAX_WEIGHT: f64 = 256.0;
@@ -32,16 +33,18 @@ pub(super) fn by_service(kvs: &[KeyValue]) -> BTreeMap<String, Vec<Endpoint>> {
 }
 
 /// A list with the fields of each endpoint.
-pub(super) fn describe(endpoints: &[Endpoint]) -> Value {
+pub(super) fn describe(state: &State, endpoints: &[Endpoint]) -> Result<Value, Error> {
     let weighted = endpoints.iter().zip(whole_weights(endpoints));
-    weighted.map(|(it, weight)| fields(it, weight)).collect()
+    weighted
+        .map(|(it, weight)| fields(state, it, weight))
+        .collect()
 }
 
 /// A field that the endpoint lacks is undefined.
-fn fields(endpoint: &Endpoint, weight: u16) -> Value {
+fn fields(state: &State, endpoint: &Endpoint, weight: u16) -> Result<Value, Error> {
     let metadata = match &endpoint.metadata {
         serde_json::Value::Null => Value::from_pairs::<_, &str, Value>([]),
-        metadata => Value::from(Serde(metadata)),
+        metadata => json::convert(state, metadata)?,
     };
     let mut fields = vec![
         ("address", Value::from(&endpoint.address)),
@@ -64,7 +67,7 @@ fn fields(endpoint: &Endpoint, weight: u16) -> Value {
             fields.push(("host_port", location.to_string().into()));
         }
     }
-    Value::from_pairs(fields)
+    Ok(Value::from_pairs(fields))
 }
 
 /// The weights as proxies take them. Others than small whole numbers keep their proportions, and only 0 becomes 0.

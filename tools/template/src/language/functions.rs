@@ -4,32 +4,37 @@ use std::env;
 use std::sync::Arc;
 
 use keystead_client::{KeyRange, KeyValue};
-use minijinja::value::{Kwargs, Serde};
-use minijinja::{Environment, Error, Value};
+use minijinja::value::Kwargs;
+use minijinja::{Environment, Error, State, Value};
 
 use super::endpoints::{by_service, describe};
-use super::{Source, mistake, not_ready};
+use super::{BYTES_PER_FUEL, Source, json, mistake, not_ready};
 
 pub(super) fn add(environment: &mut Environment, source: &Source) {
     let from = source.clone();
-    environment.add_function("service", move |name: &str, options: Kwargs| {
-        service(&from, name, &options)
+    environment.add_function(
+        "service",
+        move |state: &State, name: &str, options: Kwargs| service(state, &from, name, &options),
+    );
+    let from = source.clone();
+    environment.add_function("services", move |state: &State, prefix: &str| {
+        services(state, &from, prefix)
     });
     let from = source.clone();
-    environment.add_function("services", move |prefix: &str| services(&from, prefix));
-    let from = source.clone();
-    environment.add_function("key", move |name: &str, options: Kwargs| {
-        key(&from, name, &options)
+    environment.add_function("key", move |state: &State, name: &str, options: Kwargs| {
+        key(state, &from, name, &options)
     });
     let from = source.clone();
-    environment.add_function("keys", move |prefix: &str| keys(&from, prefix));
+    environment.add_function("keys", move |state: &State, prefix: &str| {
+        keys(state, &from, prefix)
+    });
     environment.add_function("env", variable);
     environment.add_function("fail", |reason: String| Err::<(), _>(not_ready(reason)));
-    environment.add_filter("fromjson", from_json);
+    environment.add_filter("fromjson", json::parse);
 }
 
 /// The healthy endpoints of one service. Like a resolver, it needs only the permission to read `NAME/`.
-fn service(source: &Source, name: &str, options: &Kwargs) -> Result<Value, Error> {
+fn service(state: &State, source: &Source, name: &str, options: &Kwargs) -> Result<Value, Error> {
     let tag: Option<&str> = options.get("tag")?;
     // An undefined tag would select the endpoints of every tag.
     if tag.is_none() && options.has("tag") {
@@ -39,42 +44,47 @@ fn service(source: &Source, name: &str, options: &Kwargs) -> Result<Value, Error
     if name.is_empty() || name.ends_with('/') {
         return Err(mistake(format!("{name:?} is not the name of a service")));
     }
-    let kvs = read(source, KeyRange::prefix(format!("{name}/")))?;
+    let kvs = read(state, source, KeyRange::prefix(format!("{name}/")))?;
     let mut endpoints = by_service(&kvs).remove(name).unwrap_or_default();
     endpoints.retain(|it| tag.is_none_or(|tag| it.has_tag(tag)));
-    Ok(describe(&endpoints))
+    describe(state, &endpoints)
 }
 
 /// The services below a prefix, under the rest of their names.
-fn services(source: &Source, prefix: &str) -> Result<Value, Error> {
+fn services(state: &State, source: &Source, prefix: &str) -> Result<Value, Error> {
     let mut prefix = prefix.to_owned();
     if !prefix.is_empty() && !prefix.ends_with('/') {
         prefix.push('/');
     }
-    let kvs = read(source, KeyRange::prefix(prefix.clone()))?;
+    let kvs = read(state, source, KeyRange::prefix(prefix.clone()))?;
     let services = by_service(&kvs);
     let services = services.iter().filter_map(|(name, endpoints)| {
         let name = Value::from(name.strip_prefix(&prefix)?);
-        let fields = [("name", name), ("endpoints", describe(endpoints))];
-        Some(Value::from_pairs(fields))
+        let fields =
+            describe(state, endpoints).map(|endpoints| [("name", name), ("endpoints", endpoints)]);
+        Some(fields.map(Value::from_pairs))
     });
-    Ok(services.collect())
+    services.collect()
 }
 
-fn key(source: &Source, name: &str, options: &Kwargs) -> Result<Value, Error> {
+fn key(state: &State, source: &Source, name: &str, options: &Kwargs) -> Result<Value, Error> {
     let default = default_of(options)?;
     if name.is_empty() {
         return Err(mistake("the name of the key is empty"));
     }
-    match read(source, KeyRange::key(name.to_owned()))?.first() {
+    match read(state, source, KeyRange::key(name.to_owned()))?.first() {
         Some(kv) => value_of(kv),
-        None => default.ok_or_else(|| not_ready(format!("the key {name:?} does not exist"))),
+        None => default.ok_or_else(|| {
+            not_ready(format!(
+                "the key {name:?} does not exist, and key() has no default=VALUE"
+            ))
+        }),
     }
 }
 
 /// The values below a prefix, by the rest of their keys.
-fn keys(source: &Source, prefix: &str) -> Result<Value, Error> {
-    let kvs = read(source, KeyRange::prefix(prefix.to_owned()))?;
+fn keys(state: &State, source: &Source, prefix: &str) -> Result<Value, Error> {
+    let kvs = read(state, source, KeyRange::prefix(prefix.to_owned()))?;
     let pairs = kvs.iter().map(|kv| {
         let rest = String::from_utf8_lossy(&kv.key[prefix.len()..]).into_owned();
         // A value that is not text fails only the templates that use it.
@@ -86,16 +96,10 @@ fn keys(source: &Source, prefix: &str) -> Result<Value, Error> {
 fn variable(name: &str, options: Kwargs) -> Result<Value, Error> {
     let default = default_of(&options)?;
     let value = match env::var(name) {
-        Err(env::VarError::NotPresent) => default.ok_or("not set"),
+        Err(env::VarError::NotPresent) => default.ok_or("not set, and env() has no default=VALUE"),
         found => found.map(Value::from).map_err(|_| "not UTF-8"),
     };
     value.map_err(|fault| mistake(format!("the environment variable {name} is {fault}")))
-}
-
-fn from_json(text: &str) -> Result<Value, Error> {
-    let parsed = serde_json::from_str::<serde_json::Value>(text.trim_start_matches('\u{feff}'));
-    let parsed = parsed.map_err(|error| mistake(format!("the text is not JSON: {error}")))?;
-    Ok(Value::from(Serde(parsed)))
 }
 
 fn default_of(options: &Kwargs) -> Result<Option<Value>, Error> {
@@ -104,8 +108,15 @@ fn default_of(options: &Kwargs) -> Result<Option<Value>, Error> {
     default.transpose()
 }
 
-fn read(source: &Source, range: KeyRange) -> Result<Arc<[KeyValue]>, Error> {
-    source(range).ok_or_else(|| mistake("the keys could not be read"))
+/// Charges for the keys, because the caller copies them.
+fn read(state: &State, source: &Source, range: KeyRange) -> Result<Arc<[KeyValue]>, Error> {
+    let kvs = source(range).ok_or_else(|| mistake("the keys could not be read"))?;
+    let size_bytes: usize = kvs
+        .iter()
+        .map(|kv| size_of::<KeyValue>() + kv.key.len() + kv.value.len())
+        .sum();
+    state.consume_fuel(size_bytes as u64 / BYTES_PER_FUEL)?;
+    Ok(kvs)
 }
 
 fn value_of(kv: &KeyValue) -> Result<Value, Error> {

@@ -1,24 +1,33 @@
-//! A template in Jinja's language, with `functions` that read the cluster and the filters of `quoting`. Nothing here
-//! does I/O: the keys come from the caller's source.
+//! A template in Jinja's language, with `functions` that read the cluster, the filters of `quoting`, and the rules of
+//! `text`. Nothing here does I/O: the keys come from the caller's source.
 
 mod endpoints;
 mod functions;
+mod json;
+mod operators;
 mod quoting;
 #[cfg(test)]
 mod tests;
+mod text;
 
 use std::error::Error as _;
+use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::thread;
 
 use keystead_client::{KeyRange, KeyValue};
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::ValueKind;
-use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value, escape_formatter};
+use minijinja::{AutoEscape, Environment, ErrorKind};
 
 use crate::error::Error;
 
-/// The steps of one rendering, which end a runaway loop after some seconds. An endpoint takes about a hundred.
-const MAX_STEPS: u64 = 100_000_000;
+/// The data that one rendering may create, including what it has dropped again.
+const MAX_MEMORY_BYTES: u64 = 256 << 20;
+/// MiniJinja has one budget for time and memory. A unit pays for one instruction or for this much data.
+const BYTES_PER_FUEL: u64 = 64;
+/// A loop can nest half a million lists within that budget, and they are freed recursively. Only the pages in use
+/// take memory.
+const STACK_BYTES: usize = 256 << 20;
 
 /// Returns the keys of a range; `None` if they cannot be read.
 pub(crate) type Source = Arc<dyn Fn(KeyRange) -> Option<Arc<[KeyValue]>> + Send + Sync>;
@@ -41,22 +50,34 @@ impl Template {
     /// # Errors
     /// [`Error::Template`].
     pub fn new(name: &str, text: &str) -> Result<Template, Error> {
-        let template = Template {
+        let mut template = Template {
             name: name.into(),
             text: text.replace("\r\n", "\n").into(),
         };
         let environment = environment();
-        let compiled = environment.template_from_named_str(name, &template.text);
-        compiled.map(drop).map_err(|it| template.error(&it))?;
+        let compiled = environment
+            .template_from_named_str(name, &template.text)
+            .map(drop);
+        let prepared = compiled.and_then(|()| operators::prepare(&environment, &template.text));
+        template.text = prepared.map_err(|it| template.error(&it))?.into();
         Ok(template)
     }
 
-    /// Renders the template on this thread, which `source` may block.
+    /// Renders the template. This thread waits for that, and `source` may block.
     pub(crate) fn render(&self, source: &Source) -> Result<String, Error> {
-        let mut environment = environment();
-        functions::add(&mut environment, source);
-        let text = environment.render_named_str(&self.name, &self.text, ());
-        text.map_err(|it| self.error(&it))
+        let render = || {
+            let mut environment = environment();
+            functions::add(&mut environment, source);
+            let text = operators::render(&environment, &self.name, &self.text);
+            text.map_err(|it| self.error(&it))
+        };
+        thread::scope(|scope| {
+            let thread = thread::Builder::new().stack_size(STACK_BYTES);
+            let thread = thread.spawn_scoped(scope, render);
+            let failed = |it| self.error(&mistake(format!("cannot start a thread: {it}")));
+            let ended = thread.map_err(failed)?.join();
+            ended.unwrap_or_else(|it| resume_unwind(it))
+        })
     }
 
     fn error(&self, error: &minijinja::Error) -> Error {
@@ -69,6 +90,11 @@ impl Template {
             return Error::NotReady { place, reason };
         }
         let reason = match (error.kind(), error.detail()) {
+            (ErrorKind::OutOfFuel, _) => format!(
+                "the rendering exceeds its limit of {} MiB of data or {} million steps",
+                MAX_MEMORY_BYTES >> 20,
+                MAX_MEMORY_BYTES / BYTES_PER_FUEL / 1_000_000
+            ),
             (ErrorKind::InvalidOperation, Some(detail)) => detail.to_owned(),
             (kind, Some(detail)) => format!("{kind}: {detail}"),
             (kind, None) => kind.to_string(),
@@ -77,7 +103,7 @@ impl Template {
     }
 }
 
-/// A line with only a tag leaves nothing behind, and a missing value is an error instead of an empty text.
+/// A line with only a tag leaves nothing behind.
 fn environment() -> Environment<'static> {
     let mut syntax = SyntaxConfig::builder();
     syntax
@@ -86,29 +112,14 @@ fn environment() -> Environment<'static> {
         .keep_trailing_newline(true);
     let mut environment = Environment::new();
     environment.set_syntax(syntax.build().expect("the delimiters are the usual ones"));
-    environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
     environment.set_auto_escape_callback(|_| AutoEscape::None);
-    environment.set_fuel(Some(MAX_STEPS));
+    environment.set_fuel(Some(MAX_MEMORY_BYTES / BYTES_PER_FUEL));
     // With this, errors name the value that is undefined.
     environment.set_debug(true);
-    environment.set_formatter(|out, state, value| match value.kind() {
-        ValueKind::None | ValueKind::Bool => {
-            escape_formatter(out, state, &Value::from(text_of(value)?))
-        }
-        _ => escape_formatter(out, state, value),
-    });
+    text::add(&mut environment);
+    operators::add(&mut environment);
     quoting::add(&mut environment);
     environment
-}
-
-/// A value as configuration files spell it. Jinja would write `True` and `None`.
-fn text_of(value: &Value) -> Result<String, minijinja::Error> {
-    match value.kind() {
-        ValueKind::Undefined => Err(ErrorKind::UndefinedError.into()),
-        ValueKind::None => Err(mistake("the value is null, so it has no text")),
-        ValueKind::Bool => Ok(value.is_true().to_string()),
-        _ => Ok(value.to_string()),
-    }
 }
 
 fn mistake(reason: impl Into<String>) -> minijinja::Error {

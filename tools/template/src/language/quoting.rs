@@ -1,11 +1,12 @@
 //! Filters that write any value as one quoted word of a target's syntax, so that the target reads the same value back.
 //! A value that the syntax cannot hold is an error, which the test `quotable` foresees.
 
-use minijinja::{Environment, Error, ErrorKind, Value};
+use minijinja::{Environment, Error, ErrorKind, State, Value};
 
-use super::{mistake, text_of};
+use super::mistake;
+use super::text::{charge_for_quoting, check_data};
 
-type Filter = fn(&Value) -> Result<String, Error>;
+type Filter = fn(&mut State, &Value) -> Result<String, Error>;
 
 const FILTERS: [(&str, Filter); 4] = [
     ("nginx", nginx),
@@ -22,35 +23,33 @@ pub(super) fn add(environment: &mut Environment) {
 }
 
 /// Whether the filter `target` takes the value.
-fn is_quotable(value: &Value, target: &str) -> Result<bool, Error> {
+fn is_quotable(state: &mut State, value: &Value, target: &str) -> Result<bool, Error> {
     match FILTERS.iter().find(|(name, _)| *name == target) {
-        Some((_, filter)) => Ok(filter(value).is_ok()),
+        Some((_, filter)) => Ok(filter(state, value).is_ok()),
         None => Err(mistake(format!("no filter quotes for {target:?}"))),
     }
 }
 
-fn nginx(value: &Value) -> Result<String, Error> {
+fn nginx(state: &mut State, value: &Value) -> Result<String, Error> {
     // nginx has no escape for the sign of its variables.
-    let text = without(value, &['$', '\0'], "nginx")?;
+    let text = without(state, value, &['$', '\0'], "nginx")?;
     Ok(in_double_quotes(&text))
 }
 
-fn haproxy(value: &Value) -> Result<String, Error> {
-    let text = without(value, &['\0'], "HAProxy")?;
+fn haproxy(state: &mut State, value: &Value) -> Result<String, Error> {
+    let text = without(state, value, &['\0'], "HAProxy")?;
     Ok(in_double_quotes(&text))
 }
 
-fn shell(value: &Value) -> Result<String, Error> {
-    let text = without(value, &['\0'], "a shell")?;
+fn shell(state: &mut State, value: &Value) -> Result<String, Error> {
+    let text = without(state, value, &['\0'], "a shell")?;
     Ok(format!("'{}'", text.replace('\'', r"'\''")))
 }
 
 /// Writes JSON, which YAML includes. It escapes what YAML forbids or takes for the end of a line, and `{{`, because
 /// Traefik runs its files as Go templates. All of these occur only inside strings.
-fn yaml(value: &Value) -> Result<String, Error> {
-    if value.is_undefined() {
-        return Err(ErrorKind::UndefinedError.into());
-    }
+fn yaml(state: &mut State, value: &Value) -> Result<String, Error> {
+    check_data(state, value)?;
     let json = serde_json::to_string(value).map_err(|error| mistake(error.to_string()))?;
     let mut quoted = String::with_capacity(json.len());
     for letter in json.chars() {
@@ -70,8 +69,17 @@ fn yaml(value: &Value) -> Result<String, Error> {
 }
 
 /// The text of a value that has none of these characters. The error does not show the value, which may be a secret.
-fn without(value: &Value, forbidden: &[char], target: &str) -> Result<String, Error> {
-    let text = text_of(value)?;
+fn without(
+    state: &mut State,
+    value: &Value,
+    forbidden: &[char],
+    target: &str,
+) -> Result<String, Error> {
+    if value.is_undefined() {
+        return Err(ErrorKind::UndefinedError.into());
+    }
+    let text = state.format(value.clone())?;
+    charge_for_quoting(state, &text)?;
     match forbidden.iter().find(|&&it| text.contains(it)) {
         Some(letter) => Err(mistake(format!(
             "the value contains {letter:?}, which cannot be quoted for {target}; the test `quotable` finds such values"

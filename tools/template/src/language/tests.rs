@@ -8,6 +8,7 @@ const KEYS: &[(&str, &[u8])] = &[
     ("binary/good", b"text"),
     ("config/color", b"red"),
     ("config/json", b"\xef\xbb\xbf{\"on\": true, \"none\": null}"),
+    ("huge/json", br#"{"id": 123456789012345678901234567890, "fits": 18446744073709551615}"#),
     ("odd/dollar", b"$HOME"),
     ("odd/text", "a \"b\" 'c' \\ {{{ d }};\n\u{85}é".as_bytes()),
     ("services/api/b:80", br#"{"Addr":"b:80","Metadata":{"weight":3,"zone":"z","tags":["v2"]}}"#),
@@ -52,6 +53,7 @@ fn templates_see_services_and_keys() {
         ("{{ key('config/color', default='blue') }} {{ key('none', default='blue') }}", "red blue"),
         ("{{ key('none', default=none) is none }} {{ (key('config/json') | fromjson).on }}", "true true"),
         ("{{ keys('config/') | list | join(' ') }} {{ keys('binary/').good }}", "color json text"),
+        ("{% set a, b = 1, [2] %}{{ a + 2 }} {{ (b + b) | join }}", "3 22"),
         ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE', default=1) }}", "1"),
         ("a\r\n  {% if true %}\r\n<b>\r\n  {% endif %}\r\n", "a\n<b>\n"),
     ];
@@ -96,6 +98,13 @@ fn an_error_names_its_line_and_says_whether_to_wait() {
         ("{{ key('config/color') | fromjson }}", false, "not JSON"),
         ("{{ key('binary/bad') }}", false, "\"binary/bad\" is not UTF-8"),
         ("{% for k, v in keys('binary/') | items %}{{ v | shell }}{% endfor %}", false, "not UTF-8"),
+        ("{{ {'a': [typo]} | yaml }}", false, "undefined"),
+        ("{{ {'a': typo} | tojson }}", false, "undefined"),
+        ("{% set a = 1 %}{{ a + 'b' }}", false, "+ operator"),
+        ("{{ typo | join }}", false, "undefined"),
+        ("{{ service('services/api') | map(attribute='adress') | join }}", false, "undefined"),
+        ("{{ keys('binary/') | yaml }}", false, "not UTF-8"),
+        ("{{ key('none') | default('a') }}", true, "default=VALUE"),
         ("{{ key('odd/dollar') | nginx }}", false, "'$', which cannot be quoted for nginx"),
         ("{{ 1 is quotable('ngnix') }}", false, "no filter quotes for \"ngnix\""),
         ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE') }}", false, "is not set"),
@@ -106,5 +115,68 @@ fn an_error_names_its_line_and_says_whether_to_wait() {
         assert_eq!(matches!(error, Error::NotReady { .. }), waits, "{message}");
         let is_clear = message.starts_with("t:2: ") && message.contains(cause);
         assert!(is_clear, "{text}: {message}");
+    }
+}
+
+#[test]
+fn a_value_has_the_same_text_alone_and_in_every_operator_and_filter() {
+    #[rustfmt::skip]
+    let uses = [
+        "V", "'' ~ V", "V ~ ''", "same(V)", "[V] | join", "['', ''] | join(V ~ '')", "[{'a': V}] | join(attribute='a')",
+        "[V] | map('string') | first", "V | string", "V | lower", "V | trim", "V | e", "V | safe", "V | indent(2, false)",
+        "V | replace('x', 'y')", "'x' | replace('x', V)", "'%s' | format(V)", "'%(a)s' | format(a=V)",
+        "'%(a)s' | format({'a': V, 'unused': none})", "(V | shell)[1:-1]",
+    ];
+    let start = "{% set json = key('config/json') | fromjson %}{% macro same(it) %}{{ it ~ '' }}{% endmacro %}";
+    #[rustfmt::skip]
+    let values = [
+        ("true", Ok("true")), ("(1 > 2)", Ok("false")), ("json.on", Ok("true")), ("7", Ok("7")), ("'a~b'", Ok("a~b")),
+        ("none", Err("null")), ("json.none", Err("null")), ("json.typo", Err("undefined")), ("[true]", Err("`yaml`")),
+        ("[json.typo]", Err("undefined")), ("keys('binary/')", Err("not UTF-8")),
+        ("(key('huge/json') | fromjson).id", Err("64 bits")), ("(key('huge/json') | fromjson).fits", Ok("18446744073709551615")),
+    ];
+    for expression in uses {
+        for (value, expected) in values {
+            let expression = expression.replace('V', value);
+            match (render(&format!("{start}{{{{ {expression} }}}}")), expected) {
+                (Ok(text), Ok(expected)) if text == expected => {}
+                (Err(error), Err(cause)) if error.to_string().contains(cause) => {}
+                (other, _) => panic!("{expression}: {other:?}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn concatenation_keeps_its_precedence_and_leaves_other_tildes_alone() {
+    let text = "~{{ 'é' ~ 2 * 3~'~' | upper ~ ('x' if false) }}{# ~ #}{% raw %}{{ ~ }}{% endraw %}";
+    assert_eq!(render(text).expect("valid"), "~é6~{{ ~ }}");
+}
+
+#[test]
+fn a_runaway_template_fails_at_its_limit() {
+    let doubled = |start: &str, step: &str, end: &str| {
+        let repeat = format!("{{% for i in range(60) %}}{{% set n.it = {step} %}}{{% endfor %}}");
+        format!("{{% set n = namespace(it={start}) %}}{repeat}{{{{ {end} }}}}")
+    };
+    let large = "'x' * 1000000";
+    let nested = "{% for i in range(9999) %}{% for j in range(9999) %}{% set n.it = [n.it] %}{% endfor %}{% endfor %}";
+    for text in [
+        format!("{{% set n = namespace(it=[]) %}}{nested}"),
+        format!("{{% set it = {large} %}}{{% for i in range(10000) %}}{{{{ it }}}}{{% endfor %}}"),
+        doubled("'x'", "n.it ~ n.it", "n.it"),
+        doubled("[1]", "n.it + n.it", "1"),
+        doubled("'x'", "n.it + n.it", "1"),
+        doubled("'x'", "[n.it, n.it] | join", "n.it"),
+        doubled("'x' * 100000", "n.it | replace('x', n.it)", "n.it"),
+        doubled(large, "[n.it, n.it]", "n.it"),
+        doubled(large, "[n.it, n.it]", "n.it | yaml"),
+        doubled("\"'\"", "n.it | shell", "n.it"),
+    ] {
+        let error = render(&text).expect_err(&text).to_string();
+        assert!(
+            error.starts_with("t:1: ") && error.contains("256 MiB"),
+            "{text}: {error}"
+        );
     }
 }
