@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { END, merged, prefixRange, within } from "../web/api/ranges.js";
-import { registrations, servicesOf } from "../web/model/services.js";
+import { hostMarksOf, registrations, servicesOf } from "../web/model/services.js";
 
 Object.assign(globalThis, { location: { pathname: "/ui/" } });
 const { CONTENDERS, lockOf, queuesOf } = await import("../web/model/locks.js");
@@ -109,5 +109,11 @@ test("maintenance shows before a failure, and also for an instance that is stopp
   const [{ name, endpoints, inMaintenance }, ...others] = servicesOf(all);
   assert.deepEqual([name, inMaintenance, others], ["s/api", 2, []]);
   assert.equal(endpoints.map(({ failure }) => failure?.reason).join(), "kernel,disk");
-  assert.ok(registrations(false).mayBe("s/api/b:1#maintenance", 0n));
+  assert.deepEqual(
+    hostMarksOf(all).map(({ prefix, host, reason }) => [prefix, host, reason]),
+    [["s/", "a", "kernel"]],
+  );
+  for (const key of ["s/api/b:1#maintenance", "s/#maintenance/a", "s/api#failing/b:1#parked-b"]) {
+    assert.ok(registrations(false).mayBe(key, 0n), key);
+  }
 });

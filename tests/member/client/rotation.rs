@@ -7,7 +7,7 @@ use keystead_client::RegistrationState::{Failing, Lost, Removed};
 use keystead_client::serde_json::json;
 use keystead_client::{
     Access, Check, Client, Endpoint, KeyRange, Kind, MaintenanceTarget, Permission, Pick, Put,
-    Register, Registration, Resolver,
+    Range, Register, Registration, Resolver,
 };
 use keystead_tests::oracle;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -241,6 +241,32 @@ async fn keys_of_other_clients_leave_for_maintenance_and_return_as_they_were() {
         operator.end_maintenance(&target).await.expect("ended");
         let newer = operator.get(back.key).await.expect("a read");
         assert_eq!(newer.expect("a key").lease, 0);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn maintenance_attaches_nothing_to_another_clients_lease_and_does_not_outlast_it() {
+    on_each(async |server| {
+        let operator = connect(server);
+        let lease = operator.grant(Duration::from_secs(600)).await;
+        let lease = lease.expect("granted").lease;
+        let by_go = Put {
+            lease,
+            ..Put::new(KEY, r#"{"Op":0,"Addr":"10.0.0.1:80"}"#)
+        };
+        operator.put_with(by_go).await.expect("written");
+        let target = instance(ADDRESS);
+        operator
+            .start_maintenance(&target, "")
+            .await
+            .expect("started");
+        let stored = operator.range(Range::new(KeyRange::all())).await;
+        assert!(stored.expect("a read").kvs.iter().all(|kv| kv.lease == 0));
+
+        operator.revoke(lease).await.expect("revoked");
+        operator.end_maintenance(&target).await.expect("ended");
+        assert_eq!(keys_below(&operator, "services/").await, 0);
     })
     .await;
 }

@@ -152,7 +152,13 @@ impl Client {
                 // Its client may have written the key again, with a newer lease.
                 let is_back = taken.contains(&healthy.key);
                 let restored = (!is_given_up && !is_back).then_some(healthy);
-                self.txn(found.replace_with(restored)).await?;
+                match self.txn(found.replace_with(restored)).await {
+                    // Its client has gone meanwhile.
+                    Err(error) if error.kind == Kind::LeaseNotFound => {
+                        self.txn(found.replace_with(None)).await?
+                    }
+                    replaced => replaced?,
+                };
                 if is_given_up && !is_back {
                     ended.need_restart.push(found.entry);
                 }

@@ -5,11 +5,12 @@
 //!   SERVICE/NAME   becomes   SERVICE#failing/ADDRESS#parked-NAME   {"Op":"failing",...,"Parked":VALUE}
 //! ```
 //!
-//! Both keys have the same lease, so the endpoint of a client that dies meanwhile does not return.
+//! If the key has a lease, `Parked` is `{"Lease":ID,"Value":VALUE}`, which older clients do not restore. The parked key
+//! is not attached to that lease: its owner could no longer renew it without the permission to write the parked key.
 
 use keystead_proto::mvccpb::KeyValue;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, percent_encode};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::kv::put::Put;
 use crate::registry::entry::{self, CheckFailure, RegistryEntry};
@@ -25,11 +26,13 @@ pub(super) fn park(kv: &KeyValue, entry: &RegistryEntry, failure: &CheckFailure)
     let key = [key_prefix(entry), name.to_string().into_bytes()].concat();
     let failing = entry::encode_failing(&entry.endpoint, entry.process.as_ref(), None, failure);
     let mut fields: Map<String, Value> = serde_json::from_slice(&failing).unwrap_or_default();
-    fields.insert(FIELD.to_owned(), String::from_utf8_lossy(&kv.value).into());
-    Put {
-        lease: kv.lease,
-        ..Put::new(key, entry::to_json(&fields))
-    }
+    let value = String::from_utf8_lossy(&kv.value);
+    let parked = match kv.lease {
+        0 => json!(value),
+        lease => json!({"Lease": lease, "Value": value}),
+    };
+    fields.insert(FIELD.to_owned(), parked);
+    Put::new(key, entry::to_json(&fields))
 }
 
 /// The write that undoes [`park`]; `None` if `kv` is not a parked key.
@@ -40,9 +43,14 @@ pub(super) fn unpark(kv: &KeyValue, entry: &RegistryEntry) -> Option<Put> {
         .chain(name)
         .collect();
     let fields: Value = serde_json::from_slice(&kv.value).ok()?;
+    let (value, lease) = match &fields[FIELD] {
+        // Older clients attach the parked key to the lease.
+        Value::String(value) => (value.as_str(), kv.lease),
+        leased => (leased["Value"].as_str()?, leased["Lease"].as_i64()?),
+    };
     Some(Put {
-        lease: kv.lease,
-        ..Put::new(key, fields[FIELD].as_str()?.to_owned())
+        lease,
+        ..Put::new(key, value.to_owned())
     })
 }
 
@@ -74,6 +82,7 @@ mod tests {
             };
             let healthy = RegistryEntry::decode(&kv.key, &kv.value).expect("an entry");
             let put = park(&kv, &healthy, &CheckFailure::of_maintenance("", UNIX_EPOCH));
+            assert_eq!(put.lease, 0);
             let parked = KeyValue {
                 key: put.key,
                 value: put.value,
@@ -85,5 +94,22 @@ mod tests {
             let back = unpark(&parked, &entry).expect("it is parked");
             assert_eq!((back.key, back.value, back.lease), (kv.key, kv.value, 7));
         }
+    }
+
+    #[test]
+    fn a_key_that_an_older_client_has_parked_returns_with_its_lease() {
+        let parked = KeyValue {
+            key: "api#failing/a:1#parked-one".into(),
+            value: r#"{"Op":"failing","Address":"a:1","Reason":"","Since":0,"Parked":"value"}"#
+                .into(),
+            lease: 7,
+            ..KeyValue::default()
+        };
+        let entry = RegistryEntry::decode(&parked.key, &parked.value).expect("an entry");
+        let expected = Put {
+            lease: 7,
+            ..Put::new("api/one", "value")
+        };
+        assert_eq!(unpark(&parked, &entry), Some(expected));
     }
 }

@@ -3,6 +3,7 @@
 //   SERVICE/ADDRESS, SERVICE/ADDRESS#ID   healthy, in the form of Go's `naming/endpoints`
 //   SERVICE#failing/ADDRESS#ID            its check fails or it is in maintenance, and the value has the reason
 //   SERVICE/ADDRESS#maintenance           an operator's mark, which stays while the instance is stopped
+//   ROOT/#maintenance/HOST                the same for all instances of a host
 
 import { ascending } from "../api/ranges.js";
 import { fromText } from "../formats/bytes.js";
@@ -27,6 +28,7 @@ import { decodeProcess } from "./process.js";
  * @property {boolean} inMaintenance The failure has the operator's reason.
  */
 /** @typedef {{ name: Bytes, endpoints: Registration[], healthy: number, inMaintenance: number }} Service */
+/** @typedef {{ key: Bytes, prefix: Bytes, host: string, reason: string, sinceSecs: number | undefined }} HostMark */
 
 const FAILING = "#failing";
 
@@ -35,18 +37,19 @@ const METADATA = { fields: 8, characters: 80 };
 
 /**
  * @param {boolean} readsAll Whether to read each value. Otherwise a key needs a lease, or a port or a mark in its name.
- * @returns {Kind<Registration>}
+ * @returns {Kind<Registration | HostMark>}
  */
 export function registrations(readsAll) {
   return {
     // The events of Kubernetes have leases too, and are many.
     mayBe: (key, lease) =>
-      readsAll || (!key.startsWith("/registry/") && (lease !== 0n || /(:\d+|#maintenance)$/.test(key))),
+      readsAll || (!key.startsWith("/registry/") && (lease !== 0n || /:\d+$|#maintenance($|\/)|#parked-/.test(key))),
     decode({ key, value, modRevision, lease }) {
       const fields = parseObject(value);
       const isFailing = fields?.string("Op") === "failing";
       const isMark = fields?.string("Op") === "maintenance";
       const address = fields?.string(isFailing || isMark ? "Address" : "Addr");
+      if (fields && isMark && !address) return hostMark(key, fields);
       if (!fields || !address || !key.includes("/")) return undefined;
       const parent = parentOf(key, fromText(address));
       if (isFailing && !parent.endsWith(FAILING)) return undefined;
@@ -66,6 +69,19 @@ export function registrations(readsAll) {
       };
     },
   };
+}
+
+/**
+ * @param {Bytes} key
+ * @param {JsonObject} fields
+ * @returns {HostMark | undefined}
+ */
+function hostMark(key, fields) {
+  const host = fields.string("Host") ?? "";
+  const suffix = `#maintenance/${fromText(host)}`;
+  if (!key.endsWith(suffix)) return undefined;
+  const prefix = key.slice(0, -suffix.length);
+  return { key, prefix, host, reason: fields.string("Reason") ?? "", sinceSecs: fields.number("Since") };
 }
 
 /**
@@ -93,12 +109,13 @@ function summary(metadata) {
 /**
  * An address counts once, by its newest registration. It fails only if none of its registrations is healthy or in
  * maintenance.
- * @param {Iterable<Registration>} all
+ * @param {(Registration | HostMark)[]} all
  * @returns {Service[]} Those with a failing endpoint come first.
  */
 export function servicesOf(all) {
   const rank = (/** @type {Registration} */ { failure, inMaintenance }) => (failure ? Number(inMaintenance) : 2);
-  const services = [...groupBy(all, ({ service }) => service)].map(([name, own]) => {
+  const registered = all.filter((entry) => "address" in entry);
+  const services = [...groupBy(registered, ({ service }) => service)].map(([name, own]) => {
     own.sort((a, b) => rank(a) - rank(b) || ascending(a.modRevision, b.modRevision));
     const endpoints = [...new Map(own.map((registration) => [registration.address, registration])).values()];
     endpoints.sort((a, b) => rank(a) - rank(b) || ascending(a.address, b.address));
@@ -107,4 +124,12 @@ export function servicesOf(all) {
   });
   const isWell = (/** @type {Service} */ service) => Number(service.healthy === service.endpoints.length);
   return services.sort((a, b) => isWell(a) - isWell(b) || ascending(a.name, b.name));
+}
+
+/**
+ * The hosts in maintenance, whether or not an instance runs on them.
+ * @param {(Registration | HostMark)[]} all
+ */
+export function hostMarksOf(all) {
+  return all.filter((entry) => "host" in entry).sort((a, b) => ascending(a.key, b.key));
 }

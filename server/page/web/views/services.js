@@ -5,7 +5,7 @@ import { follow } from "../dom/live.js";
 import { bytesParameter } from "../dom/route.js";
 import { printable } from "../formats/bytes.js";
 import { mirrorSource } from "../model/mirror.js";
-import { registrations, servicesOf } from "../model/services.js";
+import { hostMarksOf, registrations, servicesOf } from "../model/services.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
 import { firstOf, mirrored } from "../widgets/mirrored.js";
@@ -13,7 +13,7 @@ import { badge, empty, limitedView } from "../widgets/notice.js";
 import { blank, table } from "../widgets/table.js";
 
 /** @import { Access } from "../model/access.js" */
-/** @import { Registration, Service } from "../model/services.js" */
+/** @import { HostMark, Registration, Service } from "../model/services.js" */
 
 /** @param {Access} access */
 export function servicesView(access) {
@@ -28,10 +28,12 @@ export function servicesView(access) {
     ),
     limitedView(access, "services"),
     mirrored(live, ({ entries, covers }) => {
-      const services = servicesOf(entries.values());
+      const all = [...entries.values()];
+      const [services, hosts] = [servicesOf(all), hostMarksOf(all)];
       const none = prefix ? "No service has this prefix" : "No service is registered";
       const title = isLimited ? "This user sees no service" : none;
       return [
+        hosts.length > 0 && hostsCard(hosts),
         services.length > 0
           ? firstOf(services, "service", (shown) => shown.map(card))
           : empty(
@@ -45,6 +47,24 @@ export function servicesView(access) {
       ];
     }),
   ];
+}
+
+/** @param {HostMark[]} hosts */
+function hostsCard(hosts) {
+  const title = "Hosts in maintenance";
+  return h(
+    "section.card.endpoints",
+    { key: "#maintenance", "aria-label": title },
+    h("header", h("h2", title)),
+    firstOf(hosts, "host", (shown) =>
+      table(title, shown, ({ key }) => key, [
+        { title: "Host", cell: ({ key, host }) => keyLink(key, host) },
+        { title: "Reason", cell: ({ reason }) => reason || blank() },
+        { title: "Services", cell: ({ prefix }) => (prefix ? printable(prefix) : blank()) },
+        { title: "Since", cell: ({ sinceSecs }) => relativeTime(sinceSecs) },
+      ]),
+    ),
+  );
 }
 
 /** @param {Service} service */
