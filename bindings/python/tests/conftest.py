@@ -12,7 +12,10 @@ from servers import ETCD, Member
 
 import keystead
 
-collect_ignore = [] if os.environ.get("KEYSTEAD_TEST_LONG") else ["test_frameworks.py"]
+IS_LONG = bool(os.environ.get("KEYSTEAD_TEST_LONG"))
+# The package adapts the Rust client, whose own tests run on etcd in every run.
+SERVERS = ["keystead", "etcd"] if IS_LONG else ["keystead"]
+collect_ignore = [] if IS_LONG else ["test_frameworks.py"]
 # Whether all runs of each test function passed.
 ran = {}
 _numbers = itertools.count()
@@ -41,7 +44,7 @@ def pytest_collection_modifyitems(items):
     items.sort(key=lambda item: item.name == "test_every_method_has_its_scenario_and_it_was_run")
 
 
-@pytest.fixture(scope="session", params=["keystead", "etcd"])
+@pytest.fixture(scope="session", params=SERVERS)
 def member(request):
     """A member that the tests of a session share."""
     if request.param == "etcd" and not ETCD.exists():
@@ -51,7 +54,7 @@ def member(request):
     member.close()
 
 
-@pytest.fixture(params=["keystead", "etcd"])
+@pytest.fixture(params=SERVERS)
 def own_member(request):
     """A member of the test's own, which it may kill or pause."""
     if request.param == "etcd" and not ETCD.exists():
@@ -104,9 +107,9 @@ def etcd():
     return ETCD
 
 
-@pytest.fixture(params=["keystead", "etcd"])
+@pytest.fixture(params=SERVERS)
 def server(request):
-    """A new member, of Keystead and of etcd in turn."""
+    """A new member, of each of the servers in turn."""
     binary = request.getfixturevalue("etcd") if request.param == "etcd" else None
     with keystead.Server(binary=binary) as server:
         yield server

@@ -10,14 +10,14 @@ import org.junit.jupiter.api.AfterEach
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assumptions.assumeTrue
 import org.junit.jupiter.params.ParameterizedClass
-import org.junit.jupiter.params.provider.EnumSource
+import org.junit.jupiter.params.provider.MethodSource
 import java.nio.file.Files
 import java.nio.file.Path
 import java.util.concurrent.atomic.AtomicInteger
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
 
-/** The servers that every scenario runs on. */
+/** The servers that the scenarios run on. */
 enum class Kind(private val binary: Path?) {
     KEYSTEAD(null),
 
@@ -34,9 +34,12 @@ enum class Kind(private val binary: Path?) {
     val shared: Server by lazy { start().also { server -> Runtime.getRuntime().addShutdownHook(Thread { server.close() }) } }
 }
 
+/** Only the long run has etcd. The jar adapts the Rust client, whose own tests run on etcd in every run. */
+fun kinds(): List<Kind> = if (System.getenv("KEYSTEAD_TEST_LONG").isNullOrEmpty()) listOf(Kind.KEYSTEAD) else Kind.entries
+
 /** Scenarios of `bindings/api.toml`, each a test of the same name. Every test has a namespace of its own. */
 @ParameterizedClass(name = "{0}")
-@EnumSource(Kind::class)
+@MethodSource("io.keystead.ScenariosKt#kinds")
 abstract class Scenarios(protected val kind: Kind) {
     private val namespace = "kotlin-${NUMBERS.incrementAndGet()}/"
     private val opened = mutableListOf<AutoCloseable>()
