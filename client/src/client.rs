@@ -168,7 +168,8 @@ impl Client {
 
     /// Closes all sessions of this client and its clones, including those of locks and registrations, and waits until
     /// their leases are revoked. Call it before [`Client::close`], so that other clients need not wait for the leases
-    /// to expire. Services are not registered again.
+    /// to expire. Services are not registered again. An unfinished run of a job is lost, but its lease is left to expire, so
+    /// that its work has time to stop before the next run.
     ///
     /// # Errors
     /// A lease could not be revoked. It expires after its TTL.

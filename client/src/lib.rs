@@ -282,6 +282,7 @@ pub use endpoints::split_endpoints;
 pub use error::{Code, Error, Kind, Outcome, Result};
 pub use header::Header;
 pub use job::Job;
+pub use job::cron::Cron;
 pub use job::record::JobResult;
 pub use job::run::JobRun;
 pub use job::status::{JobState, JobStatus};

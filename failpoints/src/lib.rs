@@ -121,6 +121,20 @@ pub enum Failpoint {
     ReuseOlderRevision,
     /// A registration writes its healthy key although it has read a mark of maintenance.
     IgnoreMaintenance,
+    /// A job remembers only the tick of its last run.
+    RunTickTwice,
+    /// A skipped tick is not recorded in the job's status.
+    HideSkippedTick,
+    /// The caller of a job gives up at the first failure of the cluster.
+    DropRunInOutage,
+    /// A run of a job that has no result yet counts as died.
+    OverlapJobRuns,
+    /// A delayed tick does not wait for earlier ticks.
+    JumpJobQueue,
+    /// The key of a job has only the first segment of the job's name.
+    ShareJobRecord,
+    /// A cron schedule keeps the standard offset of its time zone all year.
+    IgnoreDaylightSaving,
     /// A forked child drops a value that its parent created.
     DropInChild,
     /// A template takes keys that it could not read for keys that do not exist.
@@ -195,6 +209,13 @@ impl Failpoint {
         Failpoint::ReadBehindStore,
         Failpoint::ReuseOlderRevision,
         Failpoint::IgnoreMaintenance,
+        Failpoint::RunTickTwice,
+        Failpoint::HideSkippedTick,
+        Failpoint::DropRunInOutage,
+        Failpoint::OverlapJobRuns,
+        Failpoint::JumpJobQueue,
+        Failpoint::ShareJobRecord,
+        Failpoint::IgnoreDaylightSaving,
         Failpoint::DropInChild,
         Failpoint::RenderUnread,
         Failpoint::HandOverTwice,
@@ -261,6 +282,13 @@ impl Failpoint {
             Failpoint::ReadBehindStore => "read_behind_store",
             Failpoint::ReuseOlderRevision => "reuse_older_revision",
             Failpoint::IgnoreMaintenance => "ignore_maintenance",
+            Failpoint::RunTickTwice => "run_tick_twice",
+            Failpoint::HideSkippedTick => "hide_skipped_tick",
+            Failpoint::DropRunInOutage => "drop_run_in_outage",
+            Failpoint::OverlapJobRuns => "overlap_job_runs",
+            Failpoint::JumpJobQueue => "jump_job_queue",
+            Failpoint::ShareJobRecord => "share_job_record",
+            Failpoint::IgnoreDaylightSaving => "ignore_daylight_saving",
             Failpoint::DropInChild => "drop_in_child",
             Failpoint::RenderUnread => "render_unread",
             Failpoint::HandOverTwice => "hand_over_twice",

@@ -1,221 +1,154 @@
-//! Jobs that run once in each period, whichever host starts them first. `record` is what the store knows about the last
-//! run, `run` is what the caller that won the period gets, `tick` ties runs to a scheduler, and `status` lists the jobs.
+//! Jobs that run on one of many hosts: once for each scheduled time, or once in each period. `schedule` and `cron` say
+//! which tick is due, `record` is what the store holds, `protocol` claims a run, `run` is what the winner gets, and
+//! `status` lists the jobs.
 //!
 //! ```text
 //!   __jobs/report  →  the last run: process, result, and two leases without keys
 //!                        `period` lasts as long as the period, so that the server measures it and no host's clock
 //!                        `alive` is kept alive by the running process
-//!                     and the latest ticks that have run, if the callers name ticks
+//!                     the latest ticks that have run
+//!                     the backlog: the ticks whose callers wait, and those that were skipped
 //! ```
 //!
-//! A caller reads the record, asks for the leases' time, and replaces the record if no other caller has done so.
+//! Everything is in one key, so one compare-and-swap decides who runs, and a job needs a permission for only that key.
 
+mod backlog;
+pub(crate) mod cron;
+mod protocol;
 pub(crate) mod record;
 pub(crate) mod run;
+mod schedule;
+#[cfg(test)]
+mod simulation;
 pub(crate) mod status;
+mod store;
 pub(crate) mod tick;
 
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep};
-use tonic::Code;
 
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
 use crate::lease::ttl_secs;
-use record::Record;
+use cron::Cron;
+use protocol::Definition;
+use record::{PREFIX, key};
 use run::JobRun;
-use tick::{Tick, Ticks, early};
+use schedule::Schedule;
+use tick::{Tick, since_epoch};
 
-/// The prefix of the records in the client's namespace.
-const PREFIX: &str = "__jobs/";
-
-/// How much longer than a period a tick waits for another run. That is enough for the run of a killed process to end.
-const EXTRA_WAIT: Duration = JobRun::TTL.saturating_add(Duration::from_secs(10));
-
-/// A job that runs at most once in each period, on one of many hosts.
+/// A job that all hosts start and one of them runs. Its runs never overlap.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
-/// # use std::time::Duration;
-/// let job = client.job("report", Duration::from_secs(3600));
+/// # use keystead_client::Cron;
+/// let job = client.cron_job("report", Cron::new("0 3 * * *", Some("Europe/Berlin"))?);
+/// // A scheduler calls this on every host.
 /// if let Some(run) = job.start().await? {
-///     // No other host runs this in the next hour.
 ///     run.finish(0, "42 rows").await?;
 /// }
 /// # Ok(())
 /// # }
 /// ```
 ///
-/// With [`Job::start`], a period begins when a run starts, and the server measures it. Hosts may have different clocks.
-/// Under a scheduler use [`Job::start_tick`], with which a late run does not put off the next one.
+/// A scheduled time is called a tick. Each tick runs once, or its callers get an error and
+/// [`JobStatus::skipped`](crate::JobStatus::skipped) lists it.
 #[derive(Clone)]
 pub struct Job {
     client: Client,
-    name: Bytes,
-    every: Duration,
-    retry: bool,
+    definition: Definition,
 }
 
 impl Client {
-    /// Returns a job by name, without a call to the server. `every` is its period, in whole seconds.
+    /// Returns a job that runs once for each scheduled time of `cron`. Makes no call to the server.
+    pub fn cron_job(&self, name: impl Into<Bytes>, cron: Cron) -> Job {
+        Job::new(self, &name.into(), Schedule::Cron(Box::new(cron)))
+    }
+
+    /// Returns a job that runs once in each period of length `every`, in whole seconds. Makes no call to the server.
     pub fn job(&self, name: impl Into<Bytes>, every: Duration) -> Job {
-        Job {
-            client: self.clone(),
-            name: name.into(),
-            every: Duration::from_secs(ttl_secs(every).unsigned_abs()),
-            retry: false,
-        }
+        let every = Duration::from_secs(ttl_secs(every).unsigned_abs());
+        Job::new(self, &name.into(), Schedule::Every(every))
     }
 }
 
 impl Job {
-    /// The same job, which may start again in the same period if the last run failed or its process died.
-    pub fn with_retry(self) -> Job {
-        Job {
-            retry: true,
-            ..self
-        }
+    fn new(client: &Client, name: &[u8], schedule: Schedule) -> Job {
+        let definition = Definition {
+            key: key(name),
+            schedule,
+            retry: false,
+            ttl: JobRun::TTL,
+            earlier_ticks: Vec::new(),
+        };
+        let client = client.clone();
+        Job { client, definition }
     }
 
-    /// Starts a run, if there was none in this period and none is running. Otherwise returns `None`. If the period ends
-    /// within a tenth of its length, and within five minutes, it waits for the end.
+    /// The same job, which runs again for the same tick or period if the last run failed or its process died.
+    pub fn with_retry(mut self) -> Job {
+        self.definition.retry = true;
+        self
+    }
+
+    /// The same job with another TTL than [`JobRun::TTL`]. A run survives an outage of about half of the TTL, and the
+    /// run of a dead process delays the next one by the TTL.
+    pub fn with_ttl(mut self, ttl: Duration) -> Job {
+        self.definition.ttl = ttl;
+        self
+    }
+
+    /// The same job, for a scheduler whose schedule is no [`Cron`]. `times` are its latest scheduled times before the
+    /// tick that is started next. Those that were due since the last run and have not run are recorded as skipped.
+    pub fn with_earlier_ticks(mut self, times: impl IntoIterator<Item = SystemTime>) -> Job {
+        let times = times.into_iter().filter_map(|time| since_epoch(time).ok());
+        self.definition.earlier_ticks = times.map(|time| time.as_secs().cast_signed()).collect();
+        self
+    }
+
+    /// Starts the run that is due, or returns `None` if there is nothing to do.
+    ///
+    /// For a cron job, that is the latest scheduled time by this host's clock: see [`Job::start_tick`]. Otherwise a period
+    /// begins when a run starts, and the server measures it. If it ends within a tenth of its length, and within five
+    /// minutes, this waits for the end.
     ///
     /// # Errors
-    /// `InvalidArgument`: the name is empty, or the period is shorter than the server's shortest lease. Otherwise see
-    /// [`Client::txn`]. With the outcome `Unknown` the period may have been used up without a run.
+    /// `InvalidArgument`: the period is shorter than the server's shortest lease. Otherwise see [`Job::start_tick`].
     pub async fn start(&self) -> Result<Option<JobRun>> {
-        loop {
-            let (revision, last) = self.read().await?;
-            if let Some(record) = last {
-                match self.remaining(&record).await? {
-                    Some(Duration::ZERO) => {}
-                    Some(remaining) if remaining <= early(self.every) => {
-                        sleep(remaining).await;
-                        continue;
-                    }
-                    _ => return Ok(None),
-                }
-            }
-            let run = self.claim(None, revision).await?;
-            if run.is_some() {
-                return Ok(run);
-            }
-            // Another caller was faster. The next round reads its record.
-        }
+        self.claim(None).await
     }
 
-    /// Starts the run of `tick`. Returns `None` if that tick has run or is running. Each tick runs once, however late
-    /// the one before was, and also after a later one.
+    /// Starts the run of `tick`. Returns `None` if that tick has run or is running.
     ///
-    /// Runs do not overlap: while that of another tick goes on, this waits for its end. With
-    /// [`with_retry`](Job::with_retry) it also waits for a run of the same tick, and takes over if that fails or dies.
+    /// It waits for the run of another tick, for earlier ticks that are waiting, and through an outage: for the time between
+    /// this tick and the next, plus 70 s. With [`with_retry`](Job::with_retry) it also waits for a run of the same tick,
+    /// however long that takes, and takes over if it fails or dies.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: the run of another tick still went on after a period and 70 s. `InvalidArgument`: the name is
-    /// empty, or the tick is older than the latest 64 that have run. Otherwise see [`Client::txn`]. With the outcome
-    /// `Unknown` the tick may have been used up without a run.
+    /// `DeadlineExceeded` or `Unavailable`: the wait is over, and the tick was skipped. `InvalidArgument`: the name is
+    /// empty, or the tick is older than the latest 64 that have run. Otherwise see [`Client::txn`].
     pub async fn start_tick(&self, tick: Tick) -> Result<Option<JobRun>> {
-        let tick = tick.unix_secs(self.every)?;
-        let (began, limit) = (Instant::now(), self.every.saturating_add(EXTRA_WAIT));
-        let mut waits = 0;
-        loop {
-            let (revision, last) = self.read().await?;
-            match self.verdict(tick, last).await? {
-                Verdict::Used => return Ok(None),
-                Verdict::Free(ticks) => {
-                    let run = self.claim(Some(ticks), revision).await?;
-                    if run.is_some() {
-                        return Ok(run);
-                    }
-                }
-                // A process that dies changes no key, so a watch would not do.
-                Verdict::Busy { .. } if began.elapsed() < limit => {
-                    waits += 1;
-                    sleep(ATTEMPTS.after(waits)).await;
-                }
-                Verdict::Busy { same_tick: true } => return Ok(None),
-                Verdict::Busy { same_tick: false } => return Err(still_running(limit)),
-            }
-        }
+        self.claim(Some(tick)).await
     }
 
-    /// The revision of the job's key, and its record.
-    async fn read(&self) -> Result<(i64, Option<Record>)> {
-        if self.name.is_empty() {
+    async fn claim(&self, tick: Option<Tick>) -> Result<Option<JobRun>> {
+        let key = &self.definition.key;
+        if key == PREFIX {
             return Err(Error::invalid("a job needs a name"));
         }
-        let last = self.client.get(key(&self.name)).await;
-        let last = last.map_err(|error| self.name_key(error))?;
-        Ok(last.map_or((0, None), |kv| (kv.mod_revision, Record::read(&kv.value))))
-    }
-
-    /// Begins a run, if the job's key still has `revision`.
-    async fn claim(&self, ticks: Option<Ticks>, revision: i64) -> Result<Option<JobRun>> {
-        let run = JobRun::claim(&self.client, &self.name, self.every, ticks, revision).await;
-        run.map_err(|error| self.name_key(error))
+        let claimed = protocol::start(&self.client, &self.definition, tick).await;
+        let session = claimed.map_err(|error| self.name_key(error))?;
+        Ok(session.map(|session| JobRun::new(self.client.clone(), key.clone(), session)))
     }
 
     /// Adds the job's key to a refusal, because the caller has not chosen that key and cannot know what to permit.
     fn name_key(&self, mut error: Error) -> Error {
         if error.kind == Kind::PermissionDenied {
-            let key = self.client.keys().key(key(&self.name));
+            let key = self.client.keys().key(self.definition.key.clone());
             let (refusal, key) = (error.message, String::from_utf8_lossy(&key));
             error.message = format!("{refusal}: the job must read and write the key {key}");
         }
         error
     }
-
-    /// Decides whether `tick` may run after the run of `last`.
-    async fn verdict(&self, tick: i64, last: Option<Record>) -> Result<Verdict> {
-        let Some(last) = last else {
-            return Ok(Verdict::Free(Ticks::first(tick)));
-        };
-        let ticks = last.ticks_for(tick, self.every)?;
-        let same_tick = ticks.last == tick;
-        if ticks.used_earlier(tick, self.retry)? || (same_tick && !self.retry) {
-            return Ok(Verdict::Used);
-        }
-        Ok(match last.has_failed(&self.client).await? {
-            None => Verdict::Busy { same_tick },
-            Some(false) if same_tick => Verdict::Used,
-            Some(failed) => Verdict::Free(ticks.followed_by(tick, failed)),
-        })
-    }
-
-    /// How long the period of the last run still lasts. `None` while that run goes on.
-    async fn remaining(&self, last: &Record) -> Result<Option<Duration>> {
-        let Some(failed) = last.has_failed(&self.client).await? else {
-            return Ok(None);
-        };
-        if failed && self.retry {
-            return Ok(Some(Duration::ZERO));
-        }
-        let lease = self.client.time_to_live(last.period).await?;
-        let remaining = last.remaining(self.every, &lease, SystemTime::now());
-        Ok(Some(remaining))
-    }
-}
-
-/// Whether a tick may run.
-enum Verdict {
-    /// It may, and its record gets these ticks.
-    Free(Ticks),
-    /// It has run, or is running.
-    Used,
-    /// That depends on a run that still goes on.
-    Busy { same_tick: bool },
-}
-
-fn still_running(limit: Duration) -> Error {
-    let message =
-        format!("the tick did not run: the run of another tick still went on after {limit:?}");
-    Error::local(Kind::DeadlineExceeded, Code::DeadlineExceeded, message)
-}
-
-/// The key of a job's record.
-fn key(name: &[u8]) -> Bytes {
-    [PREFIX.as_bytes(), name].concat().into()
 }

@@ -5,11 +5,13 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::tick::{Tick, Ticks};
-use crate::client::Client;
-use crate::error::Result;
+use super::backlog::Backlog;
+use super::tick::Ticks;
 use crate::lease::time_to_live::TimeToLive;
 use crate::process::Process;
+
+/// The prefix of the records in the client's namespace.
+pub(super) const PREFIX: &str = "__jobs/";
 
 /// The most bytes of a run's output that are kept.
 const OUTPUT_BYTES: usize = 4096;
@@ -19,8 +21,11 @@ const OUTPUT_BYTES: usize = 4096;
 pub(super) struct Record {
     #[serde(flatten)]
     pub process: Process,
-    /// The length of the period, for people.
+    /// The length of the period. With a cron schedule, the time from this run's tick to the next.
     pub every_secs: u64,
+    /// The cron schedule, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cron: Option<String>,
     /// The lease that was granted for the length of the period.
     pub period: i64,
     /// The Raft term in which it was granted.
@@ -33,6 +38,10 @@ pub(super) struct Record {
     /// Missing until the run has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
+    /// Missing if an older client wrote the record. Such a client drops the backlog when it starts a run, and loses its run
+    /// if the record changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backlog: Option<Backlog>,
 }
 
 /// How a run ended.
@@ -60,32 +69,6 @@ impl Record {
     pub(super) fn value(&self) -> Bytes {
         let json = serde_json::to_vec(self);
         json.expect("texts and numbers are JSON").into()
-    }
-
-    /// Whether the process of an unfinished run is alive, as far as the server knows.
-    pub(super) async fn is_alive(&self, client: &Client) -> Result<bool> {
-        let lease = client.time_to_live(self.alive).await?;
-        Ok(lease.remaining.is_some())
-    }
-
-    /// Whether the run has failed or died. `None` while it goes on.
-    pub(super) async fn has_failed(&self, client: &Client) -> Result<Option<bool>> {
-        Ok(match &self.result {
-            Some(result) => Some(result.exit_code != 0),
-            None if self.is_alive(client).await? => None,
-            None => Some(true),
-        })
-    }
-
-    /// The ticks that have run, for the caller of `tick`. A run without a tick counts for the one of that caller's
-    /// schedule that was due when it started.
-    pub(super) fn ticks_for(&self, tick: i64, every: Duration) -> Result<Ticks> {
-        if let Some(ticks) = &self.ticks {
-            return Ok(ticks.clone());
-        }
-        let offset = Duration::from_secs(tick.unsigned_abs());
-        let due = Tick::fired(self.process.since, offset).unix_secs(every)?;
-        Ok(Ticks::first(due))
     }
 
     /// How much is left of a period of length `every` that began with this run. `lease` is the state of `period`.
@@ -127,6 +110,14 @@ impl JobResult {
     }
 }
 
+/// The key of a job's record.
+pub(super) fn key(mut name: &[u8]) -> Bytes {
+    if failpoint!(ShareJobRecord) {
+        name = name.split(|byte| *byte == b'/').next().unwrap_or(name);
+    }
+    [PREFIX.as_bytes(), name].concat().into()
+}
+
 fn millis<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_u64(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
@@ -153,11 +144,13 @@ mod tests {
                 since: UNIX_EPOCH + 10 * HOUR,
             },
             every_secs: 3600,
+            cron: None,
             period: 1,
             term: 2,
             alive: 3,
             ticks: None,
             result: None,
+            backlog: None,
         }
     }
 
@@ -174,6 +167,16 @@ mod tests {
         assert_eq!(record.value(), stored);
         assert_eq!(Record::read(stored.as_bytes()), Some(record));
         assert_eq!(Record::read(b"{}"), None);
+    }
+
+    #[test]
+    fn the_schedule_and_the_backlog_are_further_fields_that_older_clients_ignore() {
+        let stored = r#"{"host":"web-1","program":"make","pid":7,"since":36000,"every_secs":3600,"cron":"0 * * * * (UTC)","period":1,"term":2,"alive":3,"ticks":{"last":36000},"backlog":{"waiting":[{"tick":39600,"alive":4}],"skipped":[32400]}}"#;
+        let mut record = Record::read(stored.as_bytes()).expect("it is a record");
+        assert_eq!(record.value(), stored);
+        // An empty backlog still shows that callers may change the record.
+        record.backlog = Some(Backlog::default());
+        assert_eq!(Record::read(&record.value()), Some(record));
     }
 
     #[test]

@@ -8,19 +8,16 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::process::MAX_UNIX_SECS;
 
-/// How many ticks a record remembers. They take about 700 bytes.
-const MAX_TICKS: usize = 64;
-
-/// The most that a host may be early for the next period.
-const MAX_EARLY: Duration = Duration::from_secs(5 * 60);
+/// How many ticks a record remembers as run, as skipped and as waiting. Together they take at most 6 KB.
+pub(super) const MAX_TICKS: usize = 64;
 
 /// The tick of a scheduler that a run belongs to, for [`Job::start_tick`](super::Job::start_tick). Ticks are times in
 /// whole seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tick(Source);
+pub struct Tick(pub(super) Source);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Source {
+pub(super) enum Source {
     Scheduled(SystemTime),
     Fired {
         /// `None` for the time of the start.
@@ -30,9 +27,11 @@ enum Source {
 }
 
 impl Tick {
-    /// The tick that is due by this host's clock when the job starts. Ticks are the multiples of the job's period since
-    /// 1970 in UTC, plus `offset`. A host that is early by a tenth of the period, and five minutes at most, gets the
-    /// coming tick.
+    /// The tick that is due by this host's clock when the job starts.
+    ///
+    /// For a cron job that is the latest scheduled time, and `offset` must be zero. Otherwise ticks are the multiples of the
+    /// job's period since 1970 in UTC, plus `offset`, and a host that is early by a tenth of the period, and five minutes at
+    /// most, gets the coming tick.
     pub fn clock(offset: Duration) -> Tick {
         Tick(Source::Fired { time: None, offset })
     }
@@ -47,32 +46,11 @@ impl Tick {
     pub fn scheduled(time: SystemTime) -> Tick {
         Tick(Source::Scheduled(time))
     }
-
-    /// The tick in seconds since 1970, for a job whose period is `every`.
-    ///
-    /// # Errors
-    /// `InvalidArgument`: the time is before 1970 or after 9999.
-    pub(super) fn unix_secs(self, every: Duration) -> Result<i64> {
-        match self.0 {
-            Source::Scheduled(time) => Ok(since_epoch(time)?.as_secs().cast_signed()),
-            Source::Fired { time, offset } => {
-                let time = since_epoch(time.unwrap_or_else(SystemTime::now))?;
-                let latest = (time + early(every)).as_secs().cast_signed();
-                let period = every.as_secs().max(1);
-                let offset = (offset.as_secs() % period).cast_signed();
-                Ok(latest - (latest - offset).rem_euclid(period.cast_signed()))
-            }
-        }
-    }
 }
 
-/// How long before the end of a period a caller counts for the next one. Without it, a host that starts the job a
-/// little earlier than the host of the last run would skip a period.
-pub(super) fn early(every: Duration) -> Duration {
-    MAX_EARLY.min(every / 10)
-}
-
-fn since_epoch(time: SystemTime) -> Result<Duration> {
+/// # Errors
+/// `InvalidArgument`: the time is before 1970 or after 9999.
+pub(super) fn since_epoch(time: SystemTime) -> Result<Duration> {
     let since = time.duration_since(UNIX_EPOCH).ok();
     let since = since.filter(|since| since.as_secs() <= MAX_UNIX_SECS);
     since
@@ -109,13 +87,34 @@ impl Ticks {
         }
     }
 
+    /// Whether `tick` is remembered as run.
+    pub(super) fn contains(&self, tick: i64) -> bool {
+        tick == self.last || self.earlier.contains(&tick)
+    }
+
+    /// Whether the run of `tick` was earlier than the last, and has failed or died.
+    pub(super) fn has_failed(&self, tick: i64) -> bool {
+        self.failed.contains(&tick)
+    }
+
+    /// The earliest time at which a run can have been due after the latest tick before `tick`. `every_secs` is the period
+    /// of the last run.
+    pub(super) fn next_due(&self, every_secs: u64, tick: i64) -> i64 {
+        let last = Some(self.last).filter(|last| *last < tick);
+        match last.max(self.earlier.range(..tick).next_back().copied()) {
+            Some(latest) if latest == self.last => latest.saturating_add_unsigned(every_secs),
+            Some(latest) => latest + 1,
+            None => tick,
+        }
+    }
+
     /// Whether an earlier run than the last has used up `tick`.
     ///
     /// # Errors
     /// `InvalidArgument`: the tick is older than all that are remembered.
     pub(super) fn used_earlier(&self, tick: i64, retry: bool) -> Result<bool> {
-        if self.earlier.contains(&tick) {
-            return Ok(!(retry && self.failed.contains(&tick)));
+        if self.earlier.contains(&tick) && !failpoint!(RunTickTwice) {
+            return Ok(!(retry && self.has_failed(tick)));
         }
         if tick != self.last && self.forgotten.is_some_and(|forgotten| tick <= forgotten) {
             return Err(Error::invalid(format!(
@@ -142,36 +141,6 @@ impl Ticks {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const MINUTE: Duration = Duration::from_secs(60);
-
-    #[test]
-    fn a_host_gets_the_tick_that_is_due_or_that_comes_soon() {
-        // All in minutes.
-        for (every, offset, fired, tick) in [
-            (60, 0, 600, 600),
-            (60, 0, 595, 600),
-            (60, 0, 594, 540),
-            (60, 0, 654, 600),
-            (10, 0, 599, 600),
-            (10, 0, 598, 590),
-            (60, 50, 610, 590),
-            (60, 110, 610, 590),
-            (60, 50, 0, -10),
-        ] {
-            let fired = Tick::fired(UNIX_EPOCH + MINUTE * fired, MINUTE * offset);
-            assert_eq!(fired.unix_secs(MINUTE * every).ok(), Some(tick * 60));
-        }
-    }
-
-    #[test]
-    fn a_scheduled_tick_is_its_own_time_in_whole_seconds() {
-        let at = |time| Tick::scheduled(time).unix_secs(MINUTE).ok();
-        assert_eq!(at(UNIX_EPOCH + Duration::from_millis(61_900)), Some(61));
-        assert_eq!(at(UNIX_EPOCH - MINUTE), None);
-        let too_late = Duration::from_secs(MAX_UNIX_SECS + 1);
-        assert_eq!(at(UNIX_EPOCH + too_late), None);
-    }
 
     #[test]
     fn the_latest_ticks_are_remembered_and_older_ones_are_refused() {

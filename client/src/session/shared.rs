@@ -92,7 +92,7 @@ impl Sessions {
         let started = std::mem::take(&mut *self.started.lock());
         let mut closing = JoinSet::new();
         for handle in started.iter().filter_map(Weak::upgrade) {
-            closing.spawn(async move { handle.close().await });
+            closing.spawn(async move { handle.close_with_client().await });
         }
         let closing = closing.join_all().await;
         closing.into_iter().collect()

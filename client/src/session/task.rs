@@ -30,6 +30,8 @@ pub(crate) struct SessionHandle {
     orders: UnboundedSender<Order>,
     /// The session was closed by this process.
     closed: AtomicBool,
+    /// Closing the client does not revoke the lease.
+    expires_on_close: AtomicBool,
 }
 
 enum Order {
@@ -61,6 +63,7 @@ impl SessionHandle {
             names: Names::default(),
             orders,
             closed: AtomicBool::new(false),
+            expires_on_close: AtomicBool::new(false),
         })
     }
 
@@ -92,6 +95,20 @@ impl SessionHandle {
     /// Whether this process closed the session, so that its loss is expected.
     pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Relaxed)
+    }
+
+    /// Whether [`SessionHandle::close_with_client`] leaves the lease to expire.
+    pub(crate) fn set_expires_on_close(&self, expires: bool) {
+        self.expires_on_close.store(expires, Ordering::Relaxed);
+    }
+
+    /// Closes the session because its client is closed.
+    pub(crate) async fn close_with_client(&self) -> Result<()> {
+        if self.expires_on_close.load(Ordering::Relaxed) {
+            // The task sends no request for a lease that counts as revoked.
+            self.validity.revoked();
+        }
+        self.close().await
     }
 
     /// Closes the session and waits until its lease is revoked.

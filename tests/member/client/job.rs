@@ -3,7 +3,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::future::join_all;
-use keystead_client::{Client, Job, JobRun, JobState, JobStatus, Kind, Tick, serde_json};
+use keystead_client::{
+    CallOptions, Client, Cron, Job, JobRun, JobState, JobStatus, Kind, Tick, serde_json,
+};
 use tokio::time::timeout;
 
 use super::{client as connect, eventually, on_each};
@@ -258,6 +260,98 @@ async fn callers_with_and_without_ticks_share_a_job() {
         assert!(runs(&client, Tick::scheduled(due + HOUR)).await);
         assert!(!runs(&client, Tick::scheduled(due)).await);
         assert!(job(&client).start().await.expect("an answer").is_none());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn delayed_ticks_run_in_order_and_one_whose_caller_has_gone_is_recorded() {
+    on_each(async |server| {
+        let client = connect(server);
+        let first = start(job(&client), tick(1)).await.expect("it is free");
+        let mut callers = Vec::new();
+        for (hour, waiting) in [(5, 1), (3, 2), (2, 3), (4, 4)] {
+            let job = job(&connect(server));
+            callers.push(tokio::spawn(async move {
+                let run = start(job, tick(hour)).await.expect("it is free");
+                run.finish(0, "").await.expect("recorded");
+            }));
+            eventually("the caller to wait", async || {
+                record(&client).await["backlog"]["waiting"]
+                    .get(waiting - 1)
+                    .cloned()
+            })
+            .await;
+        }
+        callers.remove(1).abort();
+        // The callers have changed its record, which does not end a run.
+        first.finish(0, "").await.expect("recorded");
+        for caller in join_all(callers).await {
+            caller.expect("no panic");
+        }
+        assert_eq!(record(&client).await["ticks"]["last"], 5 * 3600);
+        assert_eq!(status(&client).await.skipped, [UNIX_EPOCH + 3 * HOUR]);
+        assert!(runs(&client, tick(3)).await);
+        assert!(status(&client).await.skipped.is_empty());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_caller_does_not_change_the_record_of_an_older_client_that_runs() {
+    on_each(async |server| {
+        let client = connect(server);
+        let alive = client.grant(HOUR).await.expect("granted").lease;
+        let older = format!(
+            r#"{{"host":"a","program":"b","pid":1,"since":3600,"every_secs":3600,"period":1,"term":1,"alive":{alive},"ticks":{{"last":3600}}}}"#
+        );
+        let written = client.put("__jobs/report", older).await.expect("written");
+        let hourly = Cron::new("0 * * * *", Some("UTC")).expect("it is valid");
+        let job = client.cron_job("report", hourly);
+        assert!(start(job.clone(), tick(1)).await.is_none());
+        let mut next = Box::pin(start(job, tick(2)));
+        assert!(timeout(MOMENT, &mut next).await.is_err());
+        let stored = client.get("__jobs/report").await.expect("a read");
+        assert_eq!(stored.map(|kv| kv.mod_revision), Some(written.header.revision));
+        end(&client, "alive").await;
+        assert!(next.await.is_some());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_caller_waits_through_an_outage_that_is_longer_than_its_deadline() {
+    on_each(async |server| {
+        let client = connect(server);
+        let options = CallOptions {
+            deadline: MOMENT,
+            ..client.call_options()
+        };
+        let job = job(&client.with_options(options));
+        server.kill();
+        let mut started = Box::pin(start(job, tick(1)));
+        assert!(timeout(3 * MOMENT, &mut started).await.is_err());
+        let (run, ()) = tokio::join!(started, server.restart());
+        assert!(run.is_some());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn closing_a_client_stops_its_run_but_leaves_the_job_taken_for_the_ttl() {
+    on_each(async |server| {
+        let (client, other) = (connect(server), connect(server));
+        let run = start(job(&client).with_ttl(HOUR), tick(1)).await;
+        let run = run.expect("it is free");
+        client.end_sessions().await.expect("they end");
+        client.close();
+        assert!(!run.held());
+        assert_eq!(status(&other).await.state, JobState::Running);
+        let alive = record(&other).await["alive"].as_i64().expect("a number");
+        assert_eq!(
+            other.time_to_live(alive).await.expect("a lease").granted,
+            HOUR
+        );
     })
     .await;
 }

@@ -1,0 +1,150 @@
+//! A cron expression in a time zone, and its scheduled times in seconds since 1970. This file does no I/O except for
+//! reading the time zone database.
+
+use std::fmt;
+use std::iter;
+
+use croner::parser::{CronParser, FixedTimeRule, Year};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
+
+use crate::error::{Error, Result};
+
+/// The schedule of a job as a cron expression in a time zone, for [`Client::cron_job`](crate::Client::cron_job).
+///
+/// Daylight saving time works as in Vixie cron. A fixed time such as `30 2 * * *` is scheduled once a day: right after
+/// the change if the clocks skip it, and at its first occurrence if they repeat it. An expression with `*` or a step in
+/// its time fields follows the clock, so it is scheduled in both repeated hours and not in the skipped one.
+#[derive(Clone, Debug)]
+pub struct Cron {
+    expression: String,
+    pattern: croner::Cron,
+    zone: TimeZone,
+}
+
+impl Cron {
+    /// Parses the five fields of a crontab line, six fields that begin with seconds, or a name such as `@daily`. `zone`
+    /// is an IANA name such as `Europe/Berlin`. Without it, the schedule uses this host's time zone, as cron does.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: the expression is invalid or matches no date, or the zone is unknown.
+    pub fn new(expression: &str, zone: Option<&str>) -> Result<Cron> {
+        let parser = CronParser::builder()
+            .year(Year::Disallowed)
+            .sloppy_ranges(true)
+            .fixed_time_rule(FixedTimeRule::NoWildcard)
+            .build();
+        let invalid = |cause: &dyn fmt::Display| {
+            Error::invalid(format!("invalid cron expression {expression:?}: {cause}"))
+        };
+        let cron = Cron {
+            expression: expression.split_whitespace().collect::<Vec<_>>().join(" "),
+            pattern: parser.parse(expression).map_err(|error| invalid(&error))?,
+            zone: zone.map_or_else(|| Ok(TimeZone::system()), named_zone)?,
+        };
+        cron.after(0)
+            .ok_or_else(|| invalid(&"it matches no date"))?;
+        Ok(cron)
+    }
+
+    /// The first scheduled time after `time`.
+    pub(super) fn after(&self, time: i64) -> Option<i64> {
+        let found = self.pattern.find_next_occurrence(&self.local(time)?, false);
+        Some(found.ok()?.timestamp().as_second())
+    }
+
+    /// The scheduled times up to and including `time`, the latest first.
+    pub(super) fn back_from(&self, time: i64) -> impl Iterator<Item = i64> {
+        let at_or_before = |time| {
+            let local = self.local(time)?;
+            let found = self.pattern.find_previous_occurrence(&local, true);
+            Some(found.ok()?.timestamp().as_second())
+        };
+        iter::successors(at_or_before(time), move |later| at_or_before(later - 1))
+    }
+
+    fn local(&self, time: i64) -> Option<ZonedDateTime> {
+        let zone = if failpoint!(IgnoreDaylightSaving) {
+            TimeZone::fixed(self.zone.to_offset(Timestamp::UNIX_EPOCH))
+        } else {
+            self.zone.clone()
+        };
+        Some(Timestamp::from_second(time).ok()?.to_zoned_datetime(zone))
+    }
+}
+
+fn named_zone(name: &str) -> Result<TimeZone> {
+    let zone = TimeZone::get(name).ok().filter(|zone| !zone.is_unknown());
+    zone.ok_or_else(|| {
+        Error::invalid(format!(
+            "unknown time zone {name:?}: use an IANA name such as Europe/Berlin or UTC"
+        ))
+    })
+}
+
+/// The expression and the zone, such as `0 3 * * * (Europe/Berlin)`.
+impl fmt::Display for Cron {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let zone = self.zone.iana_name().unwrap_or("local time");
+        write!(f, "{} ({zone})", self.expression)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scheduled_times_follow_the_calendar_and_daylight_saving_time() {
+        #[rustfmt::skip]
+        let cases = [
+            ("0 0 1 * *", "UTC", "01-01T00:00 02-01T00:00 03-01T00:00"),
+            ("@monthly", "Asia/Tokyo", "01-31T15:00 02-28T15:00"),
+            ("0 9,17 * * MON-FRI", "UTC", "01-08T09:00 01-08T17:00 01-11T09:00"),
+            // Either the day of the month or the weekday must match.
+            ("0 0 13 * 5", "UTC", "01-08T00:00 01-13T00:00 01-15T00:00"),
+            ("0/30 0 0 * * *", "UTC", "01-01T00:00:00 01-01T00:00:30 01-02T00:00:00"),
+            // The clocks skip 02:00 to 03:00 on 28 March, and repeat that hour on 31 October.
+            ("30 2 * * *", "Europe/Berlin", "03-27T01:30 03-28T01:00 03-29T00:30"),
+            ("30 2 * * *", "Europe/Berlin", "10-30T00:30 10-31T00:30 11-01T01:30"),
+            ("30 2,3 * * *", "Europe/Berlin", "03-28T01:00 03-28T01:30 03-29T00:30"),
+            ("30 2,3 * * *", "Europe/Berlin", "10-31T00:30 10-31T02:30"),
+            ("30 * * * *", "Europe/Berlin", "03-28T00:30 03-28T01:30 03-28T02:30"),
+            ("30 * * * *", "Europe/Berlin", "10-30T23:30 10-31T00:30 10-31T01:30 10-31T02:30"),
+        ];
+        for (expression, zone, times) in cases {
+            let cron = Cron::new(expression, Some(zone)).expect("it is valid");
+            let utc = |time| format!("2027-{time}Z").parse::<Timestamp>();
+            let times = times.split(' ').map(|time| utc(time).expect("a time"));
+            let times: Vec<i64> = times.map(Timestamp::as_second).collect();
+            for pair in times.windows(2) {
+                // From every quarter of an hour, because a search may begin inside the repeated hour.
+                for time in (pair[0]..pair[1])
+                    .step_by(900)
+                    .take(12)
+                    .chain([pair[1] - 1])
+                {
+                    let around = (cron.back_from(time).next(), cron.after(time));
+                    assert_eq!(around, (Some(pair[0]), Some(pair[1])), "{cron} at {time}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_a_schedule_is_named() {
+        for (expression, zone, cause) in [
+            ("", "UTC", "empty"),
+            ("0 3 * *", "UTC", "fields"),
+            ("0 0 3 * * * 2027", "UTC", "fields"),
+            ("0 24 * * *", "UTC", "out of bounds"),
+            ("0 0 30 2 *", "UTC", "matches no date"),
+            ("@reboot", "UTC", "not a time"),
+            ("0 3 * * *", "Berlin", "unknown time zone"),
+            ("0 3 * * *", "Etc/Unknown", "unknown time zone"),
+        ] {
+            let error = Cron::new(expression, Some(zone)).expect_err(expression);
+            assert!(error.message.contains(cause), "{expression}: {error}");
+        }
+    }
+}
