@@ -1,13 +1,17 @@
-//! `once`: runs a program once in each period, on whichever host starts it first. It also lists such jobs.
+//! `once`: runs a scheduled program on one of the hosts that start it. It also lists such jobs.
 
+use std::convert::Infallible;
+use std::env;
 use std::ffi::{OsStr, OsString};
+use std::future::pending;
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use clap::Args;
-use keystead_client::{Client, JobRun, Tick};
+use clap::{Args, value_parser};
+use keystead_client::{Client, Cron, Job, JobRun, Kind, Tick};
+use tokio::time::sleep;
 
 use crate::child::{
     CANNOT_START, StopSignals, StopTiming, check_installed, run_while_held, shell_code,
@@ -16,22 +20,29 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::duration;
 use crate::moment;
+use crate::output::Format;
 use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
 use crate::program_output::ProgramOutput;
 use crate::terminal::report;
 
-/// How long the program may take to stop when another run may begin. Then it is killed.
-const GRACE: Duration = Duration::from_secs(5);
+/// The longest time that the program gets to stop when another run may begin. Then it is killed.
+const MAX_GRACE: Duration = Duration::from_secs(5);
 
-/// Runs a program once in each period, on whichever host starts it first
+const USAGE: &str =
+    "once takes --cron EXPRESSION or --every DURATION, the name of a job, `--` and a program";
+
+/// How long the job may take to start before the command checks whether an outage is the cause.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
+
+/// Runs a scheduled program on one of the hosts that start it
 #[derive(Args)]
 #[command(after_help = "\
-Start it on every host, for example from cron. The first one runs the program, and the others do nothing. The server measures the period, so the hosts' clocks may differ.
-Under a scheduler add --tick: each of its ticks then runs once, however late the one before was.
-The command ends with the program's exit code, or with 0 if it had nothing to do.
+Start it on every host, for example from cron with the same expression. One host runs the program for each scheduled time, and the others do nothing.
+It waits for an earlier run and through an outage while the run is due, and fails if it has to skip the run.
+The exit code is the program's, or 0 if there was nothing to do.
 
-Example: keystead once --every 1h --tick report -- make report")]
+Example: keystead once --cron '0 3 * * *' --zone Europe/Berlin report -- make report")]
 pub struct Once {
     /// The name of the job. With --list, the beginning of the jobs' names
     job: Option<OsString>,
@@ -41,7 +52,13 @@ pub struct Once {
     /// The program to run, and its arguments
     #[arg(last = true)]
     program: Vec<OsString>,
-    /// The length of the period, such as 10m, 1h or 7d
+    /// The schedule as a cron expression, such as '0 3 * * *' or @monthly
+    #[arg(long, value_name = "EXPRESSION", conflicts_with_all = ["every", "tick"])]
+    cron: Option<String>,
+    /// The time zone of --cron, such as Europe/Berlin [default: this host's]
+    #[arg(long, value_name = "ZONE", requires = "cron", conflicts_with = "every")]
+    zone: Option<String>,
+    /// Instead of --cron: the length of a period, such as 10m, 1h or 7d
     #[arg(long, value_name = "DURATION", value_parser = period)]
     every: Option<Duration>,
     /// Count periods by this host's clock, from multiples of --every in UTC, and not from the start of the last run
@@ -53,10 +70,13 @@ pub struct Once {
     /// Run once for the tick at exactly this time, such as 2026-01-05T02:00:00Z, whatever the clock says
     #[arg(long, value_name = "TIME", value_parser = scheduled, conflicts_with = "offset")]
     scheduled: Option<SystemTime>,
-    /// Run again in the same period if the last run failed or its host died
+    /// Run again for the same scheduled time or period if the last run failed or its host died
     #[arg(long)]
     retry: bool,
-    /// Show the jobs with the results and the last output of their last runs
+    /// Seconds until the run of a dead or disconnected host ends
+    #[arg(long, value_name = "SECONDS", default_value_t = JobRun::TTL.as_secs(), value_parser = value_parser!(u64).range(1..))]
+    ttl: u64,
+    /// Show the jobs with the results and output of their last runs, and their skipped times
     #[arg(long)]
     list: bool,
 }
@@ -68,18 +88,22 @@ impl Once {
             let jobs = context.client.jobs(prefix.unwrap_or_default()).await?;
             return context.print(&Answer::Jobs(&jobs));
         }
-        let (Some(every), Some(name), [], [program, arguments @ ..]) =
-            (self.every, &self.job, &self.stray[..], &self.program[..])
+        let (Some(name), [], [program, arguments @ ..]) =
+            (&self.job, &self.stray[..], &self.program[..])
         else {
-            let usage = "once takes --every DURATION, the name of a job, `--` and a program";
-            return Err(CommandError::arguments(usage));
+            return Err(CommandError::arguments(USAGE));
         };
-        // A host that lacks the program must not use up the period.
+        // A format from the environment is meant for other commands, and must not stop a job.
+        if context.printer.format != Format::Simple && env::var_os("ETCDCTL_WRITE_OUT").is_none() {
+            let message =
+                "once passes on the program's output unchanged: --write-out applies only to --list";
+            return Err(CommandError::arguments(message));
+        }
+        let client = context.client_for(Some(program))?;
+        let job = self.job(&client, name)?;
+        // A host that lacks the program must not use up the run.
         check_installed(program)?;
         let mut signals = StopSignals::listen()?;
-        let client = context.client_for(Some(program))?;
-        let job = client.job(bytes(name), every);
-        let job = if self.retry { job.with_retry() } else { job };
         let start = async {
             match self.named_tick() {
                 Some(tick) => job.start_tick(tick).await,
@@ -88,8 +112,9 @@ impl Once {
         };
         let run = tokio::select! {
             started = start => started?,
+            never = explain_outage(&client, name) => match never {},
             () = signals.next() => {
-                let message = "interrupted while waiting for the end of the period or of another run";
+                let message = "interrupted while waiting for the cluster, another run or the end of the period";
                 return Err(CommandError::new(Exit::Error, message));
             }
         };
@@ -98,7 +123,7 @@ impl Once {
         };
         let mut command = Command::new(program);
         command.args(arguments);
-        let executed = execute(command, &run, &mut signals).await;
+        let executed = execute(command, &run, Duration::from_secs(self.ttl), &mut signals).await;
         let ending = executed.unwrap_or_else(Ending::not_started);
         if let Err(error) = run.finish(i32::from(ending.code), ending.output).await {
             report(&format!(
@@ -110,6 +135,20 @@ impl Once {
             0 => Ok(()),
             code => Err(CommandError::new(Exit::Program(code), ending.message)),
         }
+    }
+
+    fn job(&self, client: &Client, name: &OsStr) -> Result<Job> {
+        let job = match (&self.cron, self.every) {
+            (Some(expression), _) => {
+                let cron = Cron::new(expression, self.zone.as_deref());
+                let cron = cron.map_err(|error| CommandError::arguments(error.message))?;
+                client.cron_job(bytes(name), cron)
+            }
+            (None, Some(every)) => client.job(bytes(name), every),
+            (None, None) => return Err(CommandError::arguments(USAGE)),
+        };
+        let job = job.with_ttl(Duration::from_secs(self.ttl));
+        Ok(if self.retry { job.with_retry() } else { job })
     }
 
     fn named_tick(&self) -> Option<Tick> {
@@ -130,6 +169,19 @@ fn period(text: &str) -> Result<Duration, &'static str> {
     let period = duration::parse_with_days(text).ok();
     let period = period.filter(|period| period.as_secs() > 0);
     period.ok_or("expected a second or more, such as 30s, 10m, 1h30m or 7d")
+}
+
+/// Warns if the job waits for the cluster, because a wrong endpoint would otherwise look like a hang.
+async fn explain_outage(client: &Client, name: &OsStr) -> Infallible {
+    sleep(EXPLAIN_AFTER).await;
+    if let Err(error) = client.jobs(bytes(name)).await
+        && matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded)
+    {
+        report(&format!(
+            "Warning: waiting for the cluster while the run is due: {error}"
+        ));
+    }
+    pending().await
 }
 
 /// Tells people at a terminal about the run because of which there is nothing to do.
@@ -164,9 +216,14 @@ impl Ending {
 
 /// Runs the program and passes its output on. A run whose output was lost has failed, and so has one that was
 /// stopped because another run may begin.
-async fn execute(mut command: Command, run: &JobRun, signals: &mut StopSignals) -> Result<Ending> {
+async fn execute(
+    mut command: Command,
+    run: &JobRun,
+    ttl: Duration,
+    signals: &mut StopSignals,
+) -> Result<Ending> {
     let output = ProgramOutput::of(&mut command)?;
-    let timing = StopTiming::new(JobRun::TTL, GRACE);
+    let timing = StopTiming::new(ttl, MAX_GRACE.min(ttl / 5));
     let ran = run_while_held(command, run, timing, signals).await?;
     let (output, failure) = output.finish(signals, ran.was_asked_to_stop).await;
     let mut ending = Ending {

@@ -47,12 +47,17 @@ pub(super) fn job_rows(jobs: &[JobStatus], hex: bool) -> Table {
         let (state, took) = state(job);
         let mut row = vec![text(&job.name, hex), state, took];
         row.extend(process_cells(&job.process));
-        row.push(duration(job.every));
+        row.push(
+            job.cron
+                .as_ref()
+                .map_or_else(|| duration(job.every), |cron| text(cron.as_bytes(), false)),
+        );
+        row.push(job.skipped.len().to_string());
         row
     });
     Table {
         columns: &[
-            "job", "state", "took", "host", "program", "process", "started", "every",
+            "job", "state", "took", "host", "program", "process", "started", "every", "skipped",
         ],
         rows: rows.collect(),
     }
@@ -68,13 +73,16 @@ fn process_cells(process: &Process) -> [String; 4] {
     ]
 }
 
-/// Prints a line for each job, and the indented end of its output.
+/// Prints a line for each job, and below it the skipped times and the end of its output.
 pub(super) fn jobs(out: &mut impl Write, printer: &Printer, jobs: &[JobStatus]) -> io::Result<()> {
     for job in jobs {
         writeln!(out, "{}", job_line(job, printer.hex))?;
+        if !job.skipped.is_empty() {
+            writeln!(out, "  skipped: {}", skipped(job).join(" "))?;
+        }
         if let JobState::Finished(result) = &job.state {
             for line in result.output.lines() {
-                writeln!(out, "    {line}")?;
+                writeln!(out, "    {}", text(line.as_bytes(), false))?;
             }
         }
     }
@@ -90,8 +98,15 @@ pub fn job_line(job: &JobStatus, hex: bool) -> String {
         false => format!(" after {took}"),
     };
     let name = text(&job.name, hex);
-    let every = duration(job.every);
-    format!("{name}: {state}{took}; {program} ({pid}) on {host}, started {since}, every {every}")
+    let schedule = match &job.cron {
+        Some(cron) => format!("cron {}", text(cron.as_bytes(), false)),
+        None => format!("every {}", duration(job.every)),
+    };
+    format!("{name}: {state}{took}; {program} ({pid}) on {host}, started {since}, {schedule}")
+}
+
+fn skipped(job: &JobStatus) -> Vec<String> {
+    job.skipped.iter().copied().map(time).collect()
 }
 
 /// The state of the last run, and how long it took.
@@ -153,6 +168,8 @@ pub(super) fn jobs_json(jobs: &[JobStatus], hex: bool) -> String {
             "pid": job.process.pid,
             "started": time(job.process.since),
             "every_seconds": job.every.as_secs(),
+            "cron": job.cron,
+            "skipped": skipped(job),
         })
     });
     jobs.collect::<Value>().to_string()
@@ -232,6 +249,8 @@ mod tests {
             process: process(),
             every: Duration::from_secs(3600),
             state: JobState::Died,
+            cron: None,
+            skipped: Vec::new(),
         };
         let run = "make (7) on web-1, started 2025-12-24T19:40:33Z, every 1h0m0s";
         assert_eq!(job_line(&job, false), format!("report: died; {run}"));

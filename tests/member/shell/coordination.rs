@@ -123,6 +123,30 @@ async fn once_runs_each_tick_once() {
 }
 
 #[tokio::test]
+async fn once_follows_a_cron_schedule_and_lists_the_times_that_it_skipped() {
+    on_each(async |server| {
+        let once = "once --cron @monthly --zone Europe/Berlin";
+        for (time, output) in [
+            ("2026-02-01T00:00:00+01:00", "ran\n"),
+            ("2026-01-31T23:00:00Z", ""),
+            ("2026-05-01T00:00:00+02:00", "ran\n"),
+        ] {
+            let once = format!("{once} --scheduled {time} report -- echo ran");
+            assert_eq!(run(server, &once).await, line(0, output, ""), "{time}");
+        }
+        let (_, listed, _) = run(server, "once --list").await;
+        let expected = "cron @monthly (Europe/Berlin)\n  skipped: 2026-02-28T23:00:00Z 2026-03-31T22:00:00Z\n    ran\n";
+        assert!(listed.ends_with(expected), "{listed}");
+        let (_, json, _) = run(server, "once --list -w json").await;
+        let json: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
+        assert_eq!(json[0]["skipped"][1], "2026-03-31T22:00:00Z");
+        let by_clock = format!("{once} other -- echo ran");
+        assert_eq!(run(server, &by_clock).await, line(0, "ran\n", ""));
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_program_that_cannot_start_or_leaves_a_daemon_behind_does_not_stop_a_job() {
     on_each(async |server| {
         let (code, output, errors) = run(server, "once --every 1h x -- /no/such/program").await;
@@ -245,6 +269,16 @@ async fn a_mistaken_job_is_explained_and_does_not_use_up_the_period() {
         for (arguments, expected, cause) in [
             ("--every 1h x echo --retry", 128, "`--` and a program"),
             ("--every 1h -- echo ran", 128, "the name of a job"),
+            ("x -- true", 128, "--cron EXPRESSION or --every"),
+            ("--cron @often x -- true", 128, "invalid cron expression"),
+            (
+                "--cron @daily --zone Berlin x -- true",
+                128,
+                "unknown time zone",
+            ),
+            ("--cron @daily --every 1h x -- true", 1, "--every"),
+            ("--every 1h --zone UTC x -- true", 1, "--zone"),
+            ("--every 1h -w json x -- true", 128, "only to --list"),
             ("--every 60 x -- true", 1, "such as 30s"),
             ("--every 0 x -- true", 1, "a second or more"),
             ("--every 1h x -- no-such-program", 127, "not found in /"),
