@@ -5,7 +5,7 @@ import { Pager } from "../api/pager.js";
 import { prefixRange, within } from "../api/ranges.js";
 import { watch } from "../api/watch.js";
 import { sleep } from "../dom/live.js";
-import { parseObject } from "../formats/json.js";
+import { JsonNumber, parseObject } from "../formats/json.js";
 import { readLease } from "./leases.js";
 import { decodeProcess } from "./process.js";
 import { reachesLeader } from "./status.js";
@@ -21,7 +21,9 @@ import { reachesLeader } from "./status.js";
  * @property {Bytes} name
  * @property {Process} process
  * @property {number} everySecs
+ * @property {string | undefined} cron
  * @property {number | undefined} tickSecs
+ * @property {number[]} skippedSecs The scheduled times that did not run.
  * @property {"running" | "started" | "succeeded" | "failed" | "died"} state A job is only `started` if it has no result and its
  *   lease cannot be read.
  * @property {{ exitCode: number, tookSecs: number, output: string } | undefined} result
@@ -71,7 +73,11 @@ async function readJob({ key, value }, prefix, asksLeases, signal) {
   const [process, everySecs, alive] = [decodeProcess(record), record?.number("every_secs"), record?.int64("alive")];
   if (!process || everySecs === undefined || alive === undefined) return undefined;
   const tickSecs = record?.object("ticks")?.number("last");
-  const job = { key, name: key.slice(prefix.length), process, everySecs, tickSecs };
+  const skipped = record?.object("backlog")?.get("skipped");
+  const ticks = Array.isArray(skipped) ? skipped.filter((tick) => tick instanceof JsonNumber) : [];
+  const skippedSecs = ticks.map((tick) => Number(tick.digits));
+  const cron = record?.string("cron");
+  const job = { key, name: key.slice(prefix.length), process, everySecs, cron, tickSecs, skippedSecs };
   const ending = record?.object("result");
   if (!ending && !asksLeases) return { ...job, state: "started", result: undefined };
   if (!ending) return { ...job, state: (await readLease(alive, signal)) ? "running" : "died", result: undefined };

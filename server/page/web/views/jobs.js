@@ -22,7 +22,7 @@ export function jobsView(access) {
   const namespace = bytesParameter("namespace");
   const live = follow(`jobs ${namespace}`, jobsSource(access.readable, namespace));
   return [
-    heading("Jobs", "What runs once in each period, and how it last went.", searchField("namespace", "Namespace")),
+    heading("Jobs", "Scheduled jobs and their last runs.", searchField("namespace", "Namespace")),
     limitedView(access, "jobs"),
     loaded(live, ({ jobs, isCut }) => [
       jobs.length > 0
@@ -35,7 +35,7 @@ export function jobsView(access) {
                 ? "No job has run in this namespace"
                 : "No job has run",
             "A job appears here with its first run.",
-            "keystead once --every 1h report -- make report",
+            "keystead once --cron '0 3 * * *' report -- make report",
           ),
       isCut && h("p.footnote", `These are the first ${MAX_JOBS} jobs.`),
     ]),
@@ -43,7 +43,7 @@ export function jobsView(access) {
 }
 
 /** @param {Job} job */
-function card({ key, name, process, everySecs, tickSecs, state, result }) {
+function card({ key, name, process, everySecs, cron, tickSecs, skippedSecs, state, result }) {
   const dueSecs = (tickSecs ?? process.sinceSecs) + everySecs;
   const outcome = {
     running: badge("accent", "Running"),
@@ -52,16 +52,19 @@ function card({ key, name, process, everySecs, tickSecs, state, result }) {
     failed: badge("bad", `Failed with exit code ${result?.exitCode}`),
     died: badge("bad", "Died without a result"),
   }[state];
+  const schedule = cron ?? `Every ${duration(everySecs)}`;
+  const lastSkipSecs = skippedSecs.reduce((latest, secs) => Math.max(latest, secs), 0);
   const output = result?.output.replace(COLOURS, "").trimEnd();
   return h(
     "section.card.job",
     { key, "aria-label": printable(name) },
-    h("header", h("h2", keyLink(key, printable(name))), outcome, h("p.muted", `Every ${duration(everySecs)}`)),
+    h("header", h("h2", keyLink(key, printable(name))), outcome, h("p.muted", schedule)),
     facts([
       ["Process", processName(process)],
       ["Started", relativeTime(process.sinceSecs)],
       ["Took", result ? latency(result.tookSecs) : blank()],
       [dueSecs * 1000 < Date.now() ? "Became due" : "Due again", relativeTime(dueSecs)],
+      ["Skipped", skippedSecs.length > 0 ? h("span", `${skippedSecs.length}, last `, relativeTime(lastSkipSecs)) : blank()],
     ]),
     output && h("details", { open: state === "failed" }, h("summary", "Output"), h("pre.code", output)),
   );
