@@ -401,7 +401,7 @@ typedef enum ks_job_state {
    */
   KS_JOB_STATE_FINISHED = 1,
   /**
-   * The process ended without a result, or has been cut off from the servers for a minute.
+   * The process ended without a result, or has been cut off from the servers for the TTL.
    */
   KS_JOB_STATE_DIED = 2,
 } ks_job_state;
@@ -996,7 +996,7 @@ typedef struct ks_tick {
   size_t size;
   /**
    * Ticks are the multiples of the job's period since 1970 in UTC, plus this. A host that is early by a tenth of the period, and five
-   * minutes at most, gets the coming tick.
+   * minutes at most, gets the coming tick. It must be 0 for a cron job.
    */
   int64_t offset_ms;
   /**
@@ -1009,6 +1009,40 @@ typedef struct ks_tick {
    */
   int64_t scheduled_ms;
 } ks_tick;
+
+/**
+ * How to start a job. It needs either `cron` or `every_ms`.
+ */
+typedef struct ks_job_options {
+  /**
+   * `sizeof(ks_job_options)`.
+   */
+  size_t size;
+  /**
+   * The schedule as a cron expression, such as `0 3 * * *`.
+   */
+  const char *cron;
+  /**
+   * The time zone of `cron`, such as `Europe/Berlin`. By default this host's.
+   */
+  const char *zone;
+  /**
+   * The length of a period, at least a second.
+   */
+  int64_t every_ms;
+  /**
+   * The tick to run. By default the latest scheduled time of `cron`, and no tick for `every_ms`.
+   */
+  const struct ks_tick *tick;
+  /**
+   * How long the run outlives a process that was killed or cut off, at least a second. By default ten seconds.
+   */
+  int64_t ttl_ms;
+  /**
+   * A run that failed or died does not count.
+   */
+  bool retry;
+} ks_job_options;
 
 /**
  * The options of a read. What is 0 has its default.
@@ -1737,10 +1771,46 @@ typedef struct ks_job_status {
    */
   struct ks_process process;
   /**
-   * The length of the period that began with this run.
+   * The length of the period that began with this run. For a cron job, the time from its tick to the next.
    */
   int64_t every_ms;
 } ks_job_status;
+
+/**
+ * A job with its schedule and its skipped times.
+ */
+typedef struct ks_job_detail {
+  /**
+   * The job and its last run.
+   */
+  struct ks_job_status status;
+  /**
+   * The cron expression and its time zone, such as `0 3 * * * (Europe/Berlin)`. Empty for a job with a period.
+   */
+  struct ks_bytes cron;
+  /**
+   * The latest 64 scheduled times that did not run, in seconds since 1970, the oldest first.
+   */
+  const int64_t *skipped;
+  /**
+   * Their number.
+   */
+  size_t skipped_len;
+} ks_job_detail;
+
+/**
+ * Several jobs with their details.
+ */
+typedef struct ks_job_details {
+  /**
+   * The jobs, in the order of their names.
+   */
+  const struct ks_job_detail *jobs;
+  /**
+   * Their number.
+   */
+  size_t len;
+} ks_job_details;
 
 /**
  * Several jobs.
@@ -2646,6 +2716,23 @@ KS_MUST_USE
 ks_call *ks_observe_next(ks_observer *observer);
 
 /**
+ * Like `ks_job_list`, with the schedules and the skipped times. Result: a `ks_job_details`.
+ */
+KS_MUST_USE
+ks_call *ks_job_list_details(ks_client *client, ks_bytes prefix);
+
+/**
+ * Starts the run that is due, unless it has run or is running. Result: a `ks_job_run`, or NULL without an error.
+ *
+ * The call waits for the runs of earlier ticks and through an outage: for the time between this tick and the next, plus 70 s. Then it fails,
+ * and the tick is skipped. With `retry` it also waits for a run of the same tick, and takes over if that fails or dies.
+ */
+KS_MUST_USE
+ks_call *ks_job_start_with(ks_client *client,
+                                  ks_bytes name,
+                                  const ks_job_options *options);
+
+/**
  * Starts a job, unless it runs already or has run in this period. Result: a `ks_job_run`, or NULL without an error.
  *
  * A period begins with a run and lasts for `every_ms`, at least a second. If it ends soon, the call waits for that, for five minutes at most.
@@ -2658,11 +2745,9 @@ ks_call *ks_job_start(ks_client *client,
                              bool retry);
 
 /**
- * Starts the run of a tick, unless that tick has run or is running. Result: a `ks_job_run`, or NULL without an error.
+ * Starts the run of a tick of a job with a period, as `ks_job_start_with` does. Result: a `ks_job_run`, or NULL without an error.
  *
- * Each tick runs once, however late the one before was. While the run of another tick goes on, the call waits for its end, and fails with
- * `KS_ERROR_KIND_DEADLINE_EXCEEDED` after `every_ms` and 70 s. With `retry` it also waits for a run of the same tick, and takes over if that
- * fails or dies. `tick` may be NULL.
+ * `tick` may be NULL, for the tick that is due by this host's clock.
  */
 KS_MUST_USE
 ks_call *ks_job_start_tick(ks_client *client,

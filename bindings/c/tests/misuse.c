@@ -159,7 +159,9 @@ static ks_call *random_call(void) {
     /* Only learners, because a voter that never starts would end the quorum. */
     case 26: return ks_member_add(any(), texts(), chance(2) ? 4 : SIZE_MAX, true);
     case 27: return chance(2) ? ks_user_grant_role(any(), text(), "k") : ks_user_revoke_role(any(), text(), NULL);
-    case 28: return chance(2) ? ks_job_start(any(), bytes(), integer(), chance(2)) : ks_job_start_tick(any(), bytes(), integer(), chance(2), ANY(ks_tick));
+    case 28:
+        if (chance(3) == 0) return chance(2) ? ks_job_start_with(any(), bytes(), ANY(ks_job_options)) : ks_job_list_details(any(), bytes());
+        return chance(2) ? ks_job_start(any(), bytes(), integer(), chance(2)) : ks_job_start_tick(any(), bytes(), integer(), chance(2), ANY(ks_tick));
     case 29: return ks_register_checked(any(), bytes(), text(), text(), integer(), any_check());
     case 30: return ks_registration_state_changed(any(), small());
     case 31: return ks_resolve_with(any(), bytes(), ANY(ks_resolve_options));

@@ -2,14 +2,15 @@
 //! with a wrong argument.
 
 use std::num::NonZeroU32;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use keystead_client::bytes::Bytes;
 use keystead_client::{
-    Delete, Endpoint, Expected, KeyRange, OnGap, Order, Put, Resolve, Sort, SortBy, Tick, Watch,
-    serde_json,
+    Cron, Delete, Endpoint, Expected, KeyRange, OnGap, Order, Put, Resolve, Sort, SortBy, Tick,
+    Watch, serde_json,
 };
 
+use crate::job::JobSchedule;
 use crate::refused::Refused;
 use crate::session::Session;
 
@@ -34,25 +35,42 @@ pub fn ttl(ttl: Duration) -> Result<Duration> {
     Ok(ttl)
 }
 
-/// Checks the period of a job. A lease measures it, so it must be at least one second.
-pub fn period(period: Duration) -> Result<Duration> {
-    ttl(period)
-        .map_err(|_| Refused::Value("the period of a job must be at least one second".into()))
+/// The schedule of a job. A lease measures a period, so it must be at least one second.
+pub fn schedule(
+    every: Option<Duration>,
+    cron: Option<&str>,
+    zone: Option<&str>,
+) -> Result<JobSchedule> {
+    match (every, cron) {
+        (None, Some(cron)) => {
+            let cron = Cron::new(cron, zone).map_err(|error| Refused::Value(error.message))?;
+            Ok(JobSchedule::Cron(Box::new(cron)))
+        }
+        (Some(_), None) if zone.is_some() => {
+            Err(Refused::Combination("only a cron schedule has a zone"))
+        }
+        (Some(every), None) => ttl(every)
+            .map(JobSchedule::Every)
+            .map_err(|_| Refused::Value("the period of a job must be at least one second".into())),
+        _ => Err(Refused::Combination("a job needs either cron or every")),
+    }
+}
+
+/// The time of a tick, from milliseconds since 1970.
+pub fn tick_time(ms: i64) -> Result<SystemTime> {
+    let since = u64::try_from(ms).ok().map(Duration::from_millis);
+    let time = since.and_then(|since| UNIX_EPOCH.checked_add(since));
+    time.ok_or_else(|| {
+        Refused::Value("the time of a tick must be between the years 1970 and 9999".into())
+    })
 }
 
 /// The tick of a job. Times are milliseconds since 1970. Without either time, it is the tick of the host's clock.
 pub fn tick(scheduled_ms: Option<i64>, fired_ms: Option<i64>, offset: Duration) -> Result<Tick> {
-    let time = |ms: i64| {
-        let since = u64::try_from(ms).ok().map(Duration::from_millis);
-        let time = since.and_then(|since| UNIX_EPOCH.checked_add(since));
-        time.ok_or_else(|| {
-            Refused::Value("the time of a tick must be between the years 1970 and 9999".into())
-        })
-    };
     match (scheduled_ms, fired_ms) {
         (None, None) => Ok(Tick::clock(offset)),
-        (None, Some(fired)) => Ok(Tick::fired(time(fired)?, offset)),
-        (Some(scheduled), None) if offset.is_zero() => Ok(Tick::scheduled(time(scheduled)?)),
+        (None, Some(fired)) => Ok(Tick::fired(tick_time(fired)?, offset)),
+        (Some(scheduled), None) if offset.is_zero() => Ok(Tick::scheduled(tick_time(scheduled)?)),
         (Some(_), _) => Err(Refused::Value(
             "a tick with a scheduled time has neither an offset nor a time of firing".into(),
         )),

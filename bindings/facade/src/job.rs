@@ -1,18 +1,42 @@
-//! Jobs that run once in a period.
+//! Scheduled jobs.
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{Loss, SessionState, Tick};
+use keystead_client::{Cron, Loss, SessionState, Tick};
 use tokio::sync::watch;
 
 use crate::call::Call;
 use crate::client::Client;
 use crate::error::Error;
 use crate::fork::ProcessLocal;
+
+/// When a job is due.
+#[derive(Clone, Debug)]
+pub enum JobSchedule {
+    /// Once in each period.
+    Every(Duration),
+    /// Once for each scheduled time.
+    Cron(Box<Cron>),
+}
+
+/// How to start a job. [`client::Job`] explains the fields.
+#[derive(Clone, Debug)]
+pub struct StartJob {
+    /// When it is due.
+    pub schedule: JobSchedule,
+    /// The tick to run, instead of the run that is due.
+    pub tick: Option<Tick>,
+    /// The scheduler's latest times before `tick`.
+    pub earlier_ticks: Vec<SystemTime>,
+    /// A run that failed or died does not count.
+    pub retry: bool,
+    /// `None` for the default.
+    pub ttl: Option<Duration>,
+}
 
 /// A run of a job that this process has to itself. If its last clone is dropped without a result, the job counts as died. A forked child
 /// cannot finish it.
@@ -29,20 +53,18 @@ struct Run {
 }
 
 impl Client {
-    /// Starts a job if there was no run in this period and none is running. With `retry`, a failed run does not count. With a
-    /// `tick`, starts the run of that: see [`client::Job::start_tick`].
-    pub fn start_job(
-        &self,
-        name: Bytes,
-        every: Duration,
-        retry: bool,
-        tick: Option<Tick>,
-    ) -> Call<Option<JobRun>> {
+    /// Starts a job, or returns `None` if there is nothing to do. See [`client::Job::start`].
+    pub fn start_job(&self, name: Bytes, start: StartJob) -> Call<Option<JobRun>> {
         let this = self.clone();
         self.call(move |client| async move {
-            let job = client.job(name, every);
-            let job = if retry { job.with_retry() } else { job };
-            let run = match tick {
+            let job = match start.schedule {
+                JobSchedule::Every(every) => client.job(name, every),
+                JobSchedule::Cron(cron) => client.cron_job(name, *cron),
+            };
+            let job = job.with_ttl(start.ttl.unwrap_or(client::JobRun::TTL));
+            let job = job.with_earlier_ticks(start.earlier_ticks);
+            let job = if start.retry { job.with_retry() } else { job };
+            let run = match start.tick {
                 Some(tick) => job.start_tick(tick).await?,
                 None => job.start().await?,
             };

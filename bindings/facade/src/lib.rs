@@ -71,7 +71,7 @@ pub use completions::Completions;
 pub use connect::{Connect, call_options};
 pub use election::{Election, LeaderObserver};
 pub use error::{Error, Result};
-pub use job::JobRun;
+pub use job::{JobRun, JobSchedule, StartJob};
 pub use keystead_client::bytes::Bytes;
 pub use keystead_client::{
     Access, AddedMember, Alarm, AlarmKind, Alarms, AuthStatus, CacheNotice, CacheOptions,

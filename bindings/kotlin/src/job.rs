@@ -1,6 +1,6 @@
-//! Jobs that run once in a period.
+//! Scheduled jobs.
 
-use keystead_facade::{Client, JobRun, Result, Tick, arguments};
+use keystead_facade::{Client, JobRun, JobSchedule, Result, StartJob, Tick, arguments};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
@@ -9,9 +9,19 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     Ok(Some(match method {
         "Job.start" => {
             let client: Client = args.object()?;
-            let (name, every) = (args.name()?, arguments::period(args.duration()?)?);
-            let (retry, tick) = (args.flag()?, args.optional(tick)?);
-            client.start_job(name, every, retry, tick).into()
+            let name = args.name()?;
+            let start = StartJob {
+                schedule: schedule(args)?,
+                retry: args.flag()?,
+                ttl: args.optional(Arguments::ttl)?,
+                tick: args.optional(tick)?,
+                earlier_ticks: args.list(|args| Ok(arguments::tick_time(args.long()?)?))?,
+            };
+            client.start_job(name, start).into()
+        }
+        "Job.checkSchedule" => {
+            schedule(args)?;
+            Method::done()
         }
         "JobRun.state" => Method::now(args.object::<JobRun>()?.state()),
         "JobRun.close" => {
@@ -20,6 +30,13 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         }
         _ => return Ok(None),
     }))
+}
+
+fn schedule(args: &mut Arguments<'_>) -> Result<JobSchedule> {
+    let every = args.optional(Arguments::duration)?;
+    let cron = args.optional(Arguments::word)?;
+    let zone = args.optional(Arguments::word)?;
+    Ok(arguments::schedule(every, cron, zone)?)
 }
 
 fn tick(args: &mut Arguments<'_>) -> Result<Tick> {

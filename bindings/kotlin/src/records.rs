@@ -39,7 +39,7 @@ answers! {
     LockClient { process, key, lease, fencing_token }
     LockQueue { name, holders, waiters }
     JobResult { exit_code, took, output }
-    JobStatus { name, process, every, state }
+    JobStatus { name, process, every, cron, skipped, state }
     CheckFailure { reason, since }
     RegistryEntry { endpoint, failure, process }
     Service { name, healthy, failing }

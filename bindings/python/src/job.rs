@@ -1,7 +1,9 @@
-//! Jobs that run once in a period, and the lists of jobs and locks.
+//! Scheduled jobs, and the lists of jobs and locks.
 
 use keystead_facade as facade;
-use keystead_facade::{JobState, JobStatus, LockClient, LockQueue, Process, arguments};
+use keystead_facade::{
+    JobSchedule, JobState, JobStatus, LockClient, LockQueue, Process, StartJob, arguments,
+};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
@@ -12,24 +14,41 @@ use crate::call::Call;
 use crate::objects::{Client, JobRun};
 use crate::session::state;
 
+/// The period, the cron expression and the time zone.
+type Schedule = (Option<Length>, Option<String>, Option<String>);
+
+fn schedule((every, cron, zone): Schedule) -> PyResult<JobSchedule> {
+    let every = every.map(|every| every.0);
+    arguments::schedule(every, cron.as_deref(), zone.as_deref()).map_err(refused)
+}
+
 #[pymethods]
 impl Client {
+    #[staticmethod]
+    fn check_schedule(schedule: Schedule) -> PyResult<()> {
+        self::schedule(schedule).map(drop)
+    }
+
     fn start_job(
         &self,
         name: Data,
-        every: Length,
+        schedule: Schedule,
+        ttl: Option<Length>,
         retry: bool,
         tick: Option<(Option<i64>, Option<i64>, Length)>,
     ) -> PyResult<Call> {
-        let every = arguments::period(every.0).map_err(refused)?;
         let tick = tick.map(|(scheduled_ms, fired_ms, offset)| {
             arguments::tick(scheduled_ms, fired_ms, offset.0)
         });
-        let tick = tick.transpose().map_err(refused)?;
-        Ok(self
-            .0
-            .start_job(self::name(name)?, every, retry, tick)
-            .into())
+        let ttl = ttl.map(|ttl| arguments::ttl(ttl.0));
+        let start = StartJob {
+            schedule: self::schedule(schedule)?,
+            tick: tick.transpose().map_err(refused)?,
+            earlier_ticks: Vec::new(),
+            retry,
+            ttl: ttl.transpose().map_err(refused)?,
+        };
+        Ok(self.0.start_job(self::name(name)?, start).into())
     }
 }
 
@@ -72,7 +91,18 @@ fn jobs(py: Python<'_>, jobs: &[JobStatus]) -> PyResult<Py<PyAny>> {
         });
         let name = PyBytes::new(py, &job.name);
         let every = job.every.as_secs_f64();
-        (name, state, result, process(&job.process), every).into_py_any(py)
+        let skipped: Vec<f64> = job.skipped.iter().copied().map(timestamp).collect();
+        let cron = job.cron.as_deref();
+        (
+            name,
+            state,
+            result,
+            process(&job.process),
+            every,
+            cron,
+            skipped,
+        )
+            .into_py_any(py)
     });
     list(py, each.collect::<PyResult<_>>()?)
 }

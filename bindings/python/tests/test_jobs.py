@@ -1,10 +1,11 @@
-"""Who holds a lock, and jobs that run once in a period."""
+"""Who holds a lock, and scheduled jobs."""
 
 import asyncio
 import json
 import os
 import socket
 from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -97,6 +98,42 @@ def test_each_tick_of_a_job_runs_once(face, client):
         runs(Tick.scheduled(-1))
 
 
+def test_a_cron_job_records_the_times_that_it_skips(face, client):
+    def runs(time, zone):
+        job = client.job("report", cron="0 13 * * *", zone=zone, tick=Tick.fired(time), ttl=30)
+        with face.entered(job) as run:
+            return run is not None
+
+    assert runs(NOON, "Europe/Berlin")
+    assert not runs(NOON + timedelta(seconds=70), ZoneInfo("Europe/Berlin"))
+    assert runs(NOON + timedelta(days=2), "Europe/Berlin")
+    [status] = face.do(client.jobs())
+    assert (status.cron, status.skipped) == ("0 13 * * * (Europe/Berlin)", (NOON + timedelta(days=1),))
+    assert len(status) == 7
+
+
+def test_a_wrong_schedule_is_refused_where_the_job_is_defined(other):
+    for schedule, error, cause in [
+        ({}, TypeError, "either cron or every"),
+        ({"cron": "@daily", "every": "1d"}, TypeError, "either cron or every"),
+        ({"every": "1d", "zone": "UTC"}, TypeError, "only a cron schedule"),
+        ({"cron": "0 24 * * *"}, ValueError, "invalid cron expression"),
+        ({"cron": "@daily", "zone": "Berlin"}, ValueError, "unknown time zone"),
+    ]:
+        with pytest.raises(error, match=cause):
+            other.job("report", **schedule)
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_name_that_is_a_function_gives_each_argument_its_own_job(other):
+    @other.job(lambda customer: f"report/{customer}", cron="@daily", tick=lambda: Tick.fired(NOON))
+    def report(customer):
+        return customer
+
+    assert [report("a"), report(customer="b"), report("a"), report("b")] == ["a", "b", None, None]
+    assert [job.name for job in other.jobs()] == [b"report/a", b"report/b"]
+
+
 def test_a_decorated_function_runs_once_for_each_tick(other):
     ticks = map(Tick.scheduled, [1, 1, 2, 2, 3])
 
@@ -108,7 +145,9 @@ def test_a_decorated_function_runs_once_for_each_tick(other):
     async def double(number):
         return 2 * number
 
-    assert [divide(2), divide(2), asyncio.run(double(4)), asyncio.run(double(4))] == [3, None, 8, None]
+    with pytest.warns(RuntimeWarning, match="'report' runs once whatever its arguments are") as warned:
+        assert [divide(2), divide(3), asyncio.run(double(4)), asyncio.run(double(5))] == [3, None, 8, None]
+    assert len(warned) == 2
     with pytest.raises(ZeroDivisionError):
         divide(0)
     assert other.jobs()[0].exit_code == 1

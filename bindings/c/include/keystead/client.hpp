@@ -193,6 +193,23 @@ public:
         return Face::run(ks_lock_list(handle_, detail::bytes(prefix)), detail::record<detail::locks>);
     }
 
+    /// Starts the run that is due, unless it has run or is running; then returns nothing.
+    ///
+    ///     if (const auto run = client.job("report", {"0 3 * * *", "Europe/Berlin"})) run->finish(0, "42 rows");
+    ///
+    /// `ks_job_start_with` says when the call waits.
+    [[nodiscard]] Returns<Face, std::optional<JobRun>> job(std::string_view name, const JobOptions& options) const {
+        ks_job_options raw{};
+        raw.size = sizeof raw;
+        raw.cron = options.cron.empty() ? nullptr : options.cron.c_str();
+        raw.zone = options.zone.empty() ? nullptr : options.zone.c_str();
+        raw.every_ms = options.every.count();
+        raw.tick = options.tick ? options.tick->raw() : nullptr;
+        raw.ttl_ms = options.ttl.count();
+        raw.retry = options.retry;
+        return Face::run(ks_job_start_with(handle_, detail::bytes(name), &raw), detail::optional_object<JobRun>);
+    }
+
     /// Starts a job, unless it runs already or has run in this period; then returns nothing.
     ///
     ///     if (const auto run = client.job("report", 1h)) run->finish(0, "42 rows");
@@ -209,7 +226,7 @@ public:
     ///
     ///     if (const auto run = client.job("report", 1h, Tick::clock())) run->finish(0, "42 rows");
     ///
-    /// Each tick runs once, however late the one before was. `ks_job_start_tick` says when the call waits.
+    /// Each tick runs once, however late the one before was. `ks_job_start_with` says when the call waits.
     [[nodiscard]] Returns<Face, std::optional<JobRun>> job(std::string_view name, std::chrono::milliseconds every,
                                                            const Tick& tick, bool retry = false) const {
         const auto call = ks_job_start_tick(handle_, detail::bytes(name), every.count(), retry, tick.raw());
@@ -218,7 +235,7 @@ public:
 
     /// Lists the jobs whose names begin with `prefix`, with their last runs.
     Returns<Face, std::vector<JobStatus>> jobs(std::string_view prefix = {}) const {
-        return Face::run(ks_job_list(handle_, detail::bytes(prefix)), detail::record<detail::jobs>);
+        return Face::run(ks_job_list_details(handle_, detail::bytes(prefix)), detail::record<detail::jobs>);
     }
 
     BasicRwLock<Face> rwlock(std::string_view name) const { return {handle_, name}; }

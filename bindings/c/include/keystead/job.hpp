@@ -1,4 +1,4 @@
-// Jobs that run once in a period.
+// Scheduled jobs.
 #pragma once
 
 #include <keystead/session.hpp>
@@ -8,9 +8,9 @@ namespace keystead {
 /// The tick of a scheduler that a run belongs to. Ticks are times in whole seconds.
 class Tick {
 public:
-    /// The tick that is due by this host's clock when the job starts. Ticks are the multiples of the job's period since
-    /// 1970 in UTC, plus `offset`. A host that is early by a tenth of the period, and five minutes at most, gets the
-    /// coming tick.
+    /// The tick that is due by this host's clock when the job starts. For a cron job that is the latest scheduled time.
+    /// Otherwise ticks are the multiples of the job's period since 1970 in UTC, plus `offset`, and a host that is early
+    /// by a tenth of the period, and five minutes at most, gets the coming tick.
     static Tick clock(std::chrono::milliseconds offset = {}) { return Tick(offset.count(), 0, 0); }
 
     /// The tick that `clock` would have given at `time`, for work that has waited in a queue since then.
@@ -37,12 +37,28 @@ private:
     ks_tick raw_;
 };
 
+/// How to start a job. It needs either `cron` or `every`.
+struct JobOptions {
+    /// The schedule as a cron expression, such as `0 3 * * *`.
+    std::string cron{};
+    /// The time zone of `cron`, such as `Europe/Berlin`. By default this host's.
+    std::string zone{};
+    /// The length of a period, at least a second.
+    std::chrono::milliseconds every{};
+    /// The tick to run. By default the latest scheduled time of `cron`, and no tick for `every`.
+    std::optional<Tick> tick{};
+    /// How long the run outlives a process that was killed or cut off. By default ten seconds.
+    std::chrono::milliseconds ttl{};
+    /// A run that failed or died does not count.
+    bool retry = false;
+};
+
 /// The state of a run.
 enum class JobState {
     Running = KS_JOB_STATE_RUNNING,
     /// The process recorded its result.
     Finished = KS_JOB_STATE_FINISHED,
-    /// The process ended without a result, or has been cut off from the servers for a minute.
+    /// The process ended without a result, or has been cut off from the servers for the TTL.
     Died = KS_JOB_STATE_DIED,
 };
 
@@ -57,23 +73,32 @@ struct JobStatus {
     /// The last 4 KiB.
     std::string output;
     Process process;
-    /// The length of the period that began with this run.
+    /// The length of the period that began with this run. For a cron job, the time from its tick to the next.
     std::chrono::milliseconds every{};
+    /// The cron expression and its time zone, such as `0 3 * * * (Europe/Berlin)`. Empty for a job with a period.
+    std::string cron{};
+    /// The latest 64 scheduled times that did not run, the oldest first.
+    std::vector<std::chrono::system_clock::time_point> skipped{};
 };
 
 namespace detail {
 
-inline JobStatus job_status(const ks_job_status& from) {
+inline JobStatus job_status(const ks_job_detail& job) {
+    const ks_job_status& from = job.status;
     JobStatus status{text(from.name), static_cast<JobState>(from.state), {}, {}, text(from.output),
                      process(from.process), std::chrono::milliseconds(from.every_ms)};
     if (status.state == JobState::Finished) {
         status.exit_code = from.exit_code;
         status.took = std::chrono::milliseconds(from.took_ms);
     }
+    status.cron = text(job.cron);
+    for (std::size_t index = 0; index < job.skipped_len; ++index) {
+        status.skipped.emplace_back(std::chrono::seconds(job.skipped[index]));
+    }
     return status;
 }
 
-inline std::vector<JobStatus> jobs(const ks_jobs& from) { return list(from.jobs, from.len, job_status); }
+inline std::vector<JobStatus> jobs(const ks_job_details& from) { return list(from.jobs, from.len, job_status); }
 
 }  // namespace detail
 

@@ -190,6 +190,16 @@ static inline ks_leader_event *ks_wait_observe_next(ks_observer *observer, int64
 }
 
 KS_MUST_USE
+static inline ks_job_details *ks_wait_job_list_details(ks_client *client, ks_bytes prefix, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_job_details, ks_wait(ks_job_list_details(client, prefix), wait_ms, error));
+}
+
+KS_MUST_USE
+static inline ks_job_run *ks_wait_job_start_with(ks_client *client, ks_bytes name, const ks_job_options *options, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_job_run, ks_wait(ks_job_start_with(client, name, options), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_job_run *ks_wait_job_start(ks_client *client, ks_bytes name, int64_t every_ms, bool retry, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_job_run, ks_wait(ks_job_start(client, name, every_ms, retry), wait_ms, error));
 }

@@ -261,6 +261,21 @@ void each_tick_of_a_job_runs_once(void) {
     fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_job_start_tick(client, t("report"), hour, false, &exact));
 }
 
+void a_cron_job_records_the_times_that_it_skips(void) {
+    const int64_t day = 86400, first = 1767578400; /* 03:00 in Berlin */
+    ks_tick tick = {.size = sizeof tick, .fired_ms = (first + 70) * 1000};
+    const ks_job_options *nightly = OPTIONS(ks_job_options, .cron = "0 3 * * *", .zone = "Europe/Berlin", .tick = &tick, .ttl_ms = 30000);
+    ok(ks_job_finish(ok(ks_job_start_with(client, t("report"), nightly)), 0, t("")));
+    check(ok(ks_job_start_with(other, t("report"), nightly)) == NULL);
+    tick.fired_ms += 2 * day * 1000;
+    check(ok(ks_job_start_with(other, t("report"), nightly)) != NULL);
+    const ks_job_details *listed = ok(ks_job_list_details(client, t("")));
+    check(listed->len == 1 && listed->jobs[0].skipped_len == 1 && listed->jobs[0].skipped[0] == first + day);
+    check(listed->jobs[0].cron.len > 0 && listed->jobs[0].status.every_ms == day * 1000);
+    fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_job_start_with(client, t("report"), OPTIONS(ks_job_options, .cron = "0 24 * * *")));
+    fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_job_start_with(client, t("report"), NULL));
+}
+
 void a_holder_is_told_when_its_key_is_deleted(void) {
     ks_guard *lock = ok(ks_lock(client, t("x"), NULL)), *leadership = ok(ks_campaign(client, t("e"), t("me"), NULL));
     ok(ks_delete(other, ks_prefix(t("")), NULL));

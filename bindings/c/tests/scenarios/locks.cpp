@@ -264,6 +264,19 @@ SCENARIO(each_tick_of_a_job_runs_once) {
     expect(runs(Tick::scheduled(noon)) && runs(Tick::clock()));
 }
 
+SCENARIO(a_cron_job_records_the_times_that_it_skips) {
+    const std::chrono::system_clock::time_point first(1767578400s);  // 03:00 in Berlin
+    const auto runs = [&](std::chrono::seconds later) {
+        const auto run = client.job("report", {"0 3 * * *", "Europe/Berlin", {}, Tick::fired(first + later)});
+        if (run) run->finish(0);
+        return run.has_value();
+    };
+    expect(runs(0s) && !runs(70s) && runs(48h));
+    const JobStatus status = other.jobs().at(0);
+    expect(status.cron == "0 3 * * * (Europe/Berlin)" && status.skipped == std::vector{first + 24h});
+    expect(client.job("other", {"@yearly", "UTC"}).has_value());
+}
+
 SCENARIO(a_holder_is_told_when_its_key_is_deleted) {
     const Lock lock = client.lock("x");
     other.remove(lock.key());

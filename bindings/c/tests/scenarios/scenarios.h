@@ -43,6 +43,7 @@
     DO(a_candidate_whose_lease_ends_never_leads)                                                                                            \
     DO(a_job_runs_once_in_a_period)                                                                                                         \
     DO(each_tick_of_a_job_runs_once)                                                                                                        \
+    DO(a_cron_job_records_the_times_that_it_skips)                                                                                          \
     DO(a_holder_is_told_when_its_key_is_deleted)                                                                                            \
     DO(a_run_is_told_when_it_is_lost)                                                                                                       \
     DO(an_outage_does_not_read_as_busy)                                                                                                     \

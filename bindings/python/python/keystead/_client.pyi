@@ -1,6 +1,7 @@
 # bindings/generate writes this file from the annotations in _client.py.
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+from datetime import tzinfo
 from os import PathLike
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
@@ -28,7 +29,15 @@ class Client:
     def __reduce__(self) -> tuple[Any, ...]: ...
     def __copy__(self) -> Self: ...
     def job(
-        self, name: Data, *, every: Length, tick: Tick | Callable[[], Tick] | None = None, retry: bool = False
+        self,
+        name: Data | Callable[..., Data],
+        *,
+        cron: str | None = None,
+        zone: str | tzinfo | None = None,
+        every: Length | None = None,
+        tick: Tick | Callable[[], Tick] | None = None,
+        retry: bool = False,
+        ttl: Length | None = None,
     ) -> Job: ...
     def jobs(self, prefix: Data = "") -> list[JobStatus]: ...
     def get(self, key: Data) -> KeyValue | None: ...
@@ -213,7 +222,15 @@ class AsyncClient:
     def __reduce__(self) -> tuple[Any, ...]: ...
     def __copy__(self) -> Self: ...
     def job(
-        self, name: Data, *, every: Length, tick: Tick | Callable[[], Tick] | None = None, retry: bool = False
+        self,
+        name: Data | Callable[..., Data],
+        *,
+        cron: str | None = None,
+        zone: str | tzinfo | None = None,
+        every: Length | None = None,
+        tick: Tick | Callable[[], Tick] | None = None,
+        retry: bool = False,
+        ttl: Length | None = None,
     ) -> AsyncJob: ...
     def jobs(self, prefix: Data = "") -> Coroutine[Any, Any, list[JobStatus]]: ...
     def get(self, key: Data) -> Coroutine[Any, Any, KeyValue | None]: ...

@@ -1,4 +1,4 @@
-"""Jobs that run once in a period, or once for each tick of a scheduler."""
+"""Jobs that run on one of many hosts: once for each scheduled time, or once in each period."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import functools
 import inspect
 import traceback
 from collections.abc import Callable, Coroutine
+from datetime import tzinfo
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
@@ -29,27 +30,47 @@ class ClientJobs:
 
     @pickled_as_call
     def job(
-        self, name: Data, *, every: Length, tick: Tick | Callable[[], Tick] | None = None, retry: bool = False
+        self,
+        name: Data | Callable[..., Data],
+        *,
+        cron: str | None = None,
+        zone: str | tzinfo | None = None,
+        every: Length | None = None,
+        tick: Tick | Callable[[], Tick] | None = None,
+        retry: bool = False,
+        ttl: Length | None = None,
     ) -> Job:
-        """A job that runs once in each period of length `every`, on whichever host starts it first. It is a context
-        manager and a decorator.
+        """A job that all hosts start and one of them runs. It is a context manager and a decorator.
 
         The block gets a `JobRun`, or None if there is nothing to do. The job fails if the block raises an exception.
-        With `retry=True`, a run that failed, or whose process died, may be repeated in the same period.
+        With `retry=True`, a run that failed, or whose process died, may be repeated. `ttl` is how long a run outlives a
+        process that was killed or cut off, by default 10 s.
 
-        Without `tick`, a period begins with a run and the server measures it. Under a scheduler, pass a `Tick`, or a
-        function that returns one at each start. Each tick then runs once, however late the one before was. A tick waits
-        while the run of another one goes on, and raises `DeadlineExceeded` after `every` and 70 s.
+        With `cron`, each scheduled time runs once. `zone` is its time zone, by default this host's. With `every`
+        instead, a period begins with a run and the server measures it. `tick` specifies the time to run for: a `Tick`,
+        or a function that returns one at each start.
 
-        >>> with client.job("report", every="1h", tick=keystead.Tick.clock()) as run:
+        A start waits for earlier runs and through an outage: for the time between this tick and the next, plus 70 s.
+        Then it raises `DeadlineExceeded` or `Unavailable`, and the tick is skipped.
+
+        `name` may be a function, which gets the arguments of the decorated function. Each name is a job of its own.
+
+        >>> with client.job("report", cron="0 3 * * *", zone="Europe/Berlin") as run:
         ...     if run:
         ...         run.output = "42 rows"
 
-        >>> async with client.job("report", every="1h", tick=keystead.Tick.clock()) as run:
+        >>> async with client.job("report", cron="0 3 * * *", zone="Europe/Berlin") as run:
         ...     if run:
         ...         run.output = "42 rows"
         """
-        return self._Job(lambda: self._native.start_job(name, every, *native_start(retry, tick)), tick)
+        schedule = every, cron, str(zone) if isinstance(zone, tzinfo) else zone
+        self._native.check_schedule(schedule)
+
+        def start(*args, **keywords):
+            named = name(*args, **keywords) if callable(name) else name
+            return self._native.start_job(named, schedule, ttl, *native_start(retry, tick))
+
+        return self._Job(start, tick, None if callable(name) else name)
 
     def jobs(self, prefix: Data = "") -> Returns[list[JobStatus]]:
         """The jobs whose names begin with `prefix`, with the results of their last runs: a list of `JobStatus`."""
@@ -111,12 +132,13 @@ class JobVerbs(PickledAsCall):
     is cancelled when the run is lost.
 
     As a decorator it starts the job with each call of the function. If there is nothing to do, the call returns None
-    and the function does not run.
+    and the function does not run. Calls with different arguments are one job, unless its name is a function of them.
     """
 
-    def __init__(self, start: Callable[[], Any], tick: object = None) -> None:
-        """`start` returns the native call that starts the job."""
+    def __init__(self, start: Callable[..., Any], tick: object = None, fixed_name: Data | None = None) -> None:
+        """`start` takes the arguments of a decorated function, and returns the native call that starts the job."""
         self._start = start
+        self._fixed_name = fixed_name
         self._tick = tick
         self._blocks = Blocks()
 
@@ -131,9 +153,17 @@ class JobVerbs(PickledAsCall):
                 "with one fixed tick the function would run only once: pass a function that returns the tick"
             )
 
-    def _another(self):
-        """The same job without open blocks, so that calls on several threads cannot end each other's."""
-        return type(self)(self._start)
+    def _another(self, args, keywords):
+        """The job of one call. It has no open blocks, so that calls on several threads cannot end each other's."""
+        return type(self)(functools.partial(self._start, *args, **keywords))
+
+    def _not_run(self, args, keywords):
+        """Warns if the call that has run instead of this one may have had other arguments."""
+        if self._fixed_name is not None and (args or keywords):
+            Site().place.warn(
+                f"a call with arguments was skipped, because the job {self._fixed_name!r} runs once whatever its "
+                "arguments are; pass a function of the arguments as the job's name"
+            )
 
     def _discard(self, site, run, error):
         """Ends a run that was interrupted before its block began."""
@@ -161,8 +191,8 @@ class Job(JobVerbs, Blocking):
 
         @functools.wraps(function)
         def once(*args, **keywords):
-            with self._another() as run:
-                return run and function(*args, **keywords)
+            with self._another(args, keywords) as run:
+                return function(*args, **keywords) if run else self._not_run(args, keywords)
 
         return once
 
@@ -202,20 +232,21 @@ class AsyncJob(JobVerbs, OnLoop):
 
         @functools.wraps(function)
         async def once(*args, **keywords):
-            async with self._another() as run:
-                return run and await function(*args, **keywords)
+            async with self._another(args, keywords) as run:
+                return await function(*args, **keywords) if run else self._not_run(args, keywords)
 
         return once
 
     @awaited
     async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T | None:
         """Starts the job on a thread, calls `function(run, *args)` there, and returns its result. Returns None if there
-        is nothing to do. The run lasts until the function has returned, also if this task is cancelled.
+        is nothing to do. The run lasts until the function has returned, also if this task is cancelled. A name that is
+        a function gets `args`.
         """
 
         def work():
-            with Job(self._start) as run:
-                return run and function(run, *args)
+            with Job(functools.partial(self._start, *args)) as run:
+                return function(run, *args) if run else self._not_run(args, {})
 
         # `to_thread` would not say why it finds no loop under trio.
         running_loop()

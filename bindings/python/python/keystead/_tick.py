@@ -27,8 +27,9 @@ class Tick:
     def clock(cls, offset: Length = 0) -> Tick:
         """The tick that is due by this host's clock when the job starts.
 
-        Ticks are the multiples of the job's period since 1970 in UTC, plus `offset`. A host that is early by a tenth of
-        the period, and five minutes at most, gets the coming tick.
+        For a cron job that is the latest scheduled time, and there is no offset. Otherwise ticks are the multiples of
+        the job's period since 1970 in UTC, plus `offset`, and a host that is early by a tenth of the period, and five
+        minutes at most, gets the coming tick.
         """
         return cls(_offset_secs=_native.seconds(offset))
 

@@ -253,9 +253,7 @@ class LockQueue(NamedTuple):
     """In the order in which they get the lock."""
 
 
-class JobStatus(NamedTuple):
-    """A job and its last run."""
-
+class _LastRun(NamedTuple):
     name: bytes
     state: str
     """"running", "finished" or "died" (the process ended without a result)."""
@@ -267,7 +265,19 @@ class JobStatus(NamedTuple):
     """The last 4 KiB."""
     process: Process
     every: float
-    """The length of the period in seconds."""
+    """The length of the period in seconds. For a cron job, the time from its tick to the next."""
+
+
+class JobStatus(_LastRun):
+    """A job and its last run: a named tuple of `name`, `state`, `exit_code`, `took`, `output`, `process` and `every`.
+
+    `cron` and `skipped` are only attributes, so the tuple unpacks into seven values.
+    """
+
+    cron: str | None = None
+    """The cron expression and its time zone, such as "0 3 * * * (Europe/Berlin)"."""
+    skipped: tuple[datetime, ...] = ()
+    """The latest 64 scheduled times that did not run, the oldest first."""
 
 
 class Endpoint(NamedTuple):
@@ -422,9 +432,11 @@ def locks(found: Any) -> list[LockQueue]:
 def jobs(found: Any) -> list[JobStatus]:
     """Converts the jobs of the native half."""
 
-    def job(name: bytes, state: str, result: Any, process: Any, every: float) -> JobStatus:
+    def job(name: bytes, state: str, result: Any, process: Any, every: float, cron: Any, skipped: Any) -> JobStatus:
         exit_code, took, output = result or (None, None, "")
-        return JobStatus(name, state, exit_code, took, output, _process(process), every)
+        status = JobStatus(name, state, exit_code, took, output, _process(process), every)
+        status.cron, status.skipped = cron, tuple(datetime.fromtimestamp(time, UTC) for time in skipped)
+        return status
 
     return [job(*each) for each in found]
 

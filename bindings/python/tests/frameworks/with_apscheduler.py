@@ -9,7 +9,7 @@ import keystead
 
 client = keystead.Client(from_env=True)
 scheduler = BlockingScheduler(job_defaults={"misfire_grace_time": None, "max_instances": 3})
-report = client.job("report", every=PERIOD_SECS, tick=keystead.Tick.clock())(record)
+report = client.job(lambda _: "report", cron=f"*/{PERIOD_SECS} * * * * *")(record)
 
 
 @scheduler.scheduled_job("cron", second=f"*/{PERIOD_SECS}")

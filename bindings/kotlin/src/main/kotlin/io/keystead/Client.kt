@@ -201,12 +201,19 @@ public class Client private constructor(
         request("Client.locks").text(prefix).await { list { LockQueue.read(this) } }
 
     /**
+     * A job by name, which runs once for each scheduled time of [cron]. Sends nothing.
+     *
+     * @param retry runs a scheduled time again if its run failed or died
+     */
+    public fun job(name: String, cron: Cron, retry: Boolean = false): PeriodicJob = PeriodicJob(this, name, null, cron, retry)
+
+    /**
      * A job by name, which runs once in each period. Sends nothing.
      *
      * @param every the length of a period, at least a second. A period begins with a run.
      * @param retry runs it again in the same period if the last run failed or died
      */
-    public fun job(name: String, every: Duration, retry: Boolean = false): PeriodicJob = PeriodicJob(this, name, every, retry)
+    public fun job(name: String, every: Duration, retry: Boolean = false): PeriodicJob = PeriodicJob(this, name, every, null, retry)
 
     /** Lists the jobs whose names begin with [prefix], with their last runs. */
     public suspend fun jobs(prefix: String = ""): List<JobStatus> =

@@ -10,13 +10,14 @@ import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.withContext
+import java.time.Instant
 import kotlin.time.Duration
 
 /**
- * A job by name, which runs once in each period, on whichever host starts it first. `keystead once` shares the jobs.
+ * A job that all hosts start and one of them runs, for each scheduled time or in each period. `keystead once` shares the jobs.
  *
  * ```
- * client.job("report", 1.hours).run {
+ * client.job("report", Cron("0 3 * * *", "Europe/Berlin")).run {
  *     it.output = "42 rows"
  * }
  * ```
@@ -24,9 +25,14 @@ import kotlin.time.Duration
 public class PeriodicJob internal constructor(
     private val client: Client,
     public val name: String,
-    private val every: Duration,
+    private val every: Duration?,
+    private val cron: Cron?,
     private val retry: Boolean,
+    private val ttl: Duration? = null,
 ) {
+    /** The same job, whose run outlives a process that was killed or cut off by [ttl] instead of 10 s. */
+    public fun withTtl(ttl: Duration): PeriodicJob = PeriodicJob(client, name, every, cron, retry, ttl)
+
     /**
      * Runs [body] and records how it ended, unless the job runs already or has run in this period; then returns null.
      *
@@ -42,22 +48,22 @@ public class PeriodicJob internal constructor(
     /**
      * Starts a run, which the caller must finish. Null if the job runs already or has run in this period.
      *
-     * If the period ends soon, this waits for that, for five minutes at most.
+     * A cron job starts the tick of this host's clock. Otherwise, if the period ends soon, this waits for that, for five minutes at most.
      */
     public suspend fun start(): JobRun? = claim(null)
 
     /**
      * Starts the run of [tick], which the caller must finish. Null if that tick has run or is running.
      *
-     * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end.
-     *
-     * @throws KeysteadException of the kind [ErrorKind.DEADLINE_EXCEEDED] if that run still went on after a period and 70 s
+     * It waits for the runs of earlier ticks and through an outage: for the time between this tick and the next, plus 70 s. Then it fails
+     * with [ErrorKind.DEADLINE_EXCEEDED] or [ErrorKind.UNAVAILABLE], and the tick is skipped.
      */
     public suspend fun start(tick: Tick): JobRun? = claim(tick)
 
     private suspend fun claim(tick: Tick?): JobRun? {
         val leak = client.connection.leak("the run of the job \"$name\"", "The run counts as died now.")
-        val request = client.request("Job.start").text(name).duration(every).flag(retry).optional(tick) { it.write(this) }
+        val request = client.request("Job.start").text(name).schedule(every, cron).flag(retry).optional(ttl) { duration(it) }
+        request.optional(tick) { it.write(this) }.list(tick?.earlier.orEmpty()) { long(it.toEpochMilli()) }
         return request.await { optional { JobRun(this, leak) } }
     }
 
@@ -123,16 +129,17 @@ public enum class JobState {
     /** The process recorded its result. */
     FINISHED,
 
-    /** The process ended without a result, or has been cut off from the servers for a minute. */
+    /** The process ended without a result, or has been cut off from the servers for the TTL. */
     DIED,
 }
 
 /**
- * A job and its last run, which began a period of length [every].
+ * A job and its last run, which began a period of length [every]. For a cron job that is the time from its tick to the next.
  *
- * [exitCode] is 0 for success. It and [took] are null unless the run has finished. [output] has the last 4 KiB.
+ * [exitCode] is 0 for success. It and [took] are null unless the run has finished. [output] has the last 4 KiB. [cron] is the cron
+ * expression with its time zone. [skipped] has the latest 64 scheduled times that did not run, the oldest first.
  */
-public data class JobStatus(
+public data class JobStatus @JvmOverloads constructor(
     val name: String,
     val process: ClientProcess,
     val every: Duration,
@@ -140,13 +147,16 @@ public data class JobStatus(
     val exitCode: Int?,
     val took: Duration?,
     val output: String,
+    val cron: String? = null,
+    val skipped: List<Instant> = emptyList(),
 ) {
     internal companion object {
         fun read(reply: Reply): JobStatus {
             val (name, process, every) = Triple(reply.text(), ClientProcess.read(reply), reply.duration())
+            val (cron, skipped) = reply.optional { text() } to reply.list { Instant.ofEpochSecond(long()) }
             val state = JobState.valueOf(reply.text().uppercase())
-            if (state != JobState.FINISHED) return JobStatus(name, process, every, state, null, null, "")
-            return JobStatus(name, process, every, state, reply.long().toInt(), reply.duration(), reply.text())
+            if (state != JobState.FINISHED) return JobStatus(name, process, every, state, null, null, "", cron, skipped)
+            return JobStatus(name, process, every, state, reply.long().toInt(), reply.duration(), reply.text(), cron, skipped)
         }
     }
 }

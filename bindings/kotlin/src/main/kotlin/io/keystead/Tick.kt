@@ -6,7 +6,12 @@ import java.time.Instant
 import kotlin.time.toKotlinDuration
 
 /** The tick of a scheduler that a run of a [PeriodicJob] belongs to. Ticks are times in whole seconds. */
-public class Tick private constructor(private val scheduled: Instant?, private val fired: Instant?, private val offset: Duration) {
+public class Tick private constructor(
+    private val scheduled: Instant?,
+    private val fired: Instant?,
+    private val offset: Duration,
+    internal val earlier: List<Instant> = emptyList(),
+) {
     internal fun write(request: Request) {
         request.optional(scheduled) { long(it.toEpochMilli()) }.optional(fired) { long(it.toEpochMilli()) }
         request.duration(offset.toKotlinDuration())
@@ -18,8 +23,8 @@ public class Tick private constructor(private val scheduled: Instant?, private v
         /**
          * The tick that is due by this host's clock when the job starts.
          *
-         * Ticks are the multiples of the job's period since 1970 in UTC, plus [offset]. A host that is early by a tenth of the period, and
-         * five minutes at most, gets the coming tick.
+         * For a cron job that is the latest scheduled time, and there is no offset. Otherwise ticks are the multiples of the job's period
+         * since 1970 in UTC, plus [offset], and a host that is early by a tenth of the period, and five minutes at most, gets the coming tick.
          */
         @JvmStatic
         @JvmOverloads
@@ -30,8 +35,14 @@ public class Tick private constructor(private val scheduled: Instant?, private v
         @JvmOverloads
         public fun fired(time: Instant, offset: Duration = Duration.ZERO): Tick = Tick(null, time, offset)
 
-        /** The tick at exactly [time], for a scheduler that tells when a run was due. It suits any schedule. */
+        /**
+         * The tick at exactly [time], for a scheduler that tells when a run was due. It suits any schedule.
+         *
+         * @param earlier the scheduler's latest times before [time]. Those that were due since the job's last run and have not run are
+         *   recorded as skipped. A cron job computes them itself.
+         */
         @JvmStatic
-        public fun scheduled(time: Instant): Tick = Tick(time, null, Duration.ZERO)
+        @JvmOverloads
+        public fun scheduled(time: Instant, earlier: List<Instant> = emptyList()): Tick = Tick(time, null, Duration.ZERO, earlier.toList())
     }
 }

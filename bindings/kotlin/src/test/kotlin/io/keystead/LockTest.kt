@@ -147,6 +147,18 @@ class LockTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun a_cron_job_records_the_times_that_it_skips() = scenario {
+        val job = client.job("report", Cron("0 13 * * *", "Europe/Berlin")).withTtl(30.seconds)
+        val noon = Instant.parse("2026-01-05T12:00:00Z")
+        assertEquals(1, job.run(Tick.fired(noon)) { 1 })
+        assertNull(job.start(Tick.fired(noon.plusSeconds(70))))
+        assertEquals(2, job.run(Tick.fired(noon.plusSeconds(2 * 86_400))) { 2 })
+        val status = other.jobs().single()
+        assertEquals("0 13 * * * (Europe/Berlin)" to listOf(noon.plusSeconds(86_400)), status.cron to status.skipped)
+        assertEquals(ErrorKind.INVALID_ARGUMENT, (runCatching { Cron("0 24 * * *") }.exceptionOrNull() as KeysteadException).kind)
+    }
+
+    @Test
     fun each_tick_of_a_job_runs_once() = scenario {
         val job = client.job("report", 1.hours)
         val noon = Instant.parse("2026-01-05T12:00:00Z")

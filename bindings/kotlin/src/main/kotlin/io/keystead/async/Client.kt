@@ -3,6 +3,7 @@ package io.keystead.async
 import io.keystead.Bytes
 import io.keystead.Check
 import io.keystead.Condition
+import io.keystead.Cron
 import io.keystead.DeleteResult
 import io.keystead.Endpoint
 import io.keystead.Header
@@ -164,6 +165,14 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     /** Takes a lock if it is free. The result is null otherwise. */
     @JvmOverloads
     public fun tryLock(name: String, owner: Owner = Owner.SHARED): CompletableFuture<Guard?> = lock(name, owner).tryLock()
+
+    /**
+     * A job by name, which runs once for each scheduled time of [cron]. Sends nothing.
+     *
+     * @param retry runs a scheduled time again if its run failed or died
+     */
+    @JvmOverloads
+    public fun job(name: String, cron: Cron, retry: Boolean = false): PeriodicJob = PeriodicJob(client.job(name, cron, retry))
 
     /**
      * A job by name, which runs once in each period. Sends nothing.

@@ -6,15 +6,20 @@ import io.keystead.Loss
 import io.keystead.Tick
 import kotlinx.coroutines.future.await
 import java.time.Duration
+import java.time.Instant
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.CompletionStage
 import java.util.function.Function
 import kotlin.time.toJavaDuration
+import kotlin.time.toKotlinDuration
 
-/** A job by name, which runs once in each period, on whichever host starts it first. `keystead once` shares the jobs. */
+/** A job that all hosts start and one of them runs, for each scheduled time or in each period. `keystead once` shares the jobs. */
 public class PeriodicJob internal constructor(private val job: io.keystead.PeriodicJob) {
     /** The job's name. */
     public val name: String get() = job.name
+
+    /** The same job, whose run outlives a process that was killed or cut off by [ttl] instead of 10 s. */
+    public fun withTtl(ttl: Duration): PeriodicJob = PeriodicJob(job.withTtl(ttl.toKotlinDuration()))
 
     /**
      * Runs [body] and records how its future completed, unless the job runs already or has run in this period; then the result is null.
@@ -34,15 +39,15 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
     /**
      * Starts a run, which the caller must finish. The result is null if the job runs already or has run in this period.
      *
-     * If the period ends soon, this waits for that, for five minutes at most.
+     * A cron job starts the tick of this host's clock. Otherwise, if the period ends soon, this waits for that, for five minutes at most.
      */
     public fun start(): CompletableFuture<JobRun?> = acquiring("the run of the job \"$name\"") { job.start()?.let(::JobRun) }
 
     /**
      * Starts the run of [tick], which the caller must finish. The result is null if that tick has run or is running.
      *
-     * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end. If that
-     * takes longer than a period and 70 s, it fails with [io.keystead.ErrorKind.DEADLINE_EXCEEDED].
+     * It waits for the runs of earlier ticks and through an outage: for the time between this tick and the next, plus 70 s. Then it fails
+     * with [io.keystead.ErrorKind.DEADLINE_EXCEEDED] or [io.keystead.ErrorKind.UNAVAILABLE], and the tick is skipped.
      */
     public fun start(tick: Tick): CompletableFuture<JobRun?> = acquiring("the run of the job \"$name\"") { job.start(tick)?.let(::JobRun) }
 }
@@ -69,11 +74,12 @@ public class JobRun internal constructor(private val run: io.keystead.JobRun) : 
 }
 
 /**
- * A job and its last run, which began a period of length [every].
+ * A job and its last run, which began a period of length [every]. For a cron job that is the time from its tick to the next.
  *
- * [exitCode] is 0 for success. It and [took] are null unless the run has finished. [output] has the last 4 KiB.
+ * [exitCode] is 0 for success. It and [took] are null unless the run has finished. [output] has the last 4 KiB. [cron] is the cron
+ * expression with its time zone. [skipped] has the latest 64 scheduled times that did not run, the oldest first.
  */
-public data class JobStatus(
+public data class JobStatus @JvmOverloads constructor(
     val name: String,
     val process: ClientProcess,
     val every: Duration,
@@ -81,7 +87,18 @@ public data class JobStatus(
     val exitCode: Int?,
     val took: Duration?,
     val output: String,
+    val cron: String? = null,
+    val skipped: List<Instant> = emptyList(),
 ) {
-    internal constructor(from: io.keystead.JobStatus) :
-        this(from.name, from.process, from.every.toJavaDuration(), from.state, from.exitCode, from.took?.toJavaDuration(), from.output)
+    internal constructor(from: io.keystead.JobStatus) : this(
+        from.name,
+        from.process,
+        from.every.toJavaDuration(),
+        from.state,
+        from.exitCode,
+        from.took?.toJavaDuration(),
+        from.output,
+        from.cron,
+        from.skipped,
+    )
 }

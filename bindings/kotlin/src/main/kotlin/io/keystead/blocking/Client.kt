@@ -3,6 +3,7 @@ package io.keystead.blocking
 import io.keystead.Bytes
 import io.keystead.Check
 import io.keystead.Condition
+import io.keystead.Cron
 import io.keystead.DeleteResult
 import io.keystead.Endpoint
 import io.keystead.Header
@@ -117,6 +118,14 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
     @JvmOverloads
     public fun locks(prefix: String = ""): List<LockQueue> = blocking { client.locks(prefix) }
+
+    /**
+     * A job by name, which runs once for each scheduled time of [cron]. Sends nothing.
+     *
+     * @param retry runs a scheduled time again if its run failed or died
+     */
+    @JvmOverloads
+    public fun job(name: String, cron: Cron, retry: Boolean = false): PeriodicJob = PeriodicJob(client.job(name, cron, retry))
 
     /**
      * A job by name, which runs once in each period. Sends nothing.

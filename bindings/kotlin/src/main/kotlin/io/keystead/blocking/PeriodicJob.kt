@@ -2,18 +2,23 @@ package io.keystead.blocking
 
 import io.keystead.Loss
 import io.keystead.Tick
+import java.time.Duration
 import java.util.function.Consumer
+import kotlin.time.toKotlinDuration
 
 /**
- * A job by name, which runs once in each period, on whichever host starts it first. `keystead once` shares the jobs.
+ * A job that all hosts start and one of them runs, for each scheduled time or in each period. `keystead once` shares the jobs.
  *
  * ```java
- * client.job("report", Duration.ofHours(1)).run(run -> run.setOutput("42 rows"));
+ * client.job("report", new Cron("0 3 * * *", "Europe/Berlin")).run(run -> run.setOutput("42 rows"));
  * ```
  */
 public class PeriodicJob internal constructor(private val job: io.keystead.PeriodicJob) {
     /** The job's name. */
     public val name: String get() = job.name
+
+    /** The same job, whose run outlives a process that was killed or cut off by [ttl] instead of 10 s. */
+    public fun withTtl(ttl: Duration): PeriodicJob = PeriodicJob(job.withTtl(ttl.toKotlinDuration()))
 
     /**
      * Runs [body] on this thread and records how it ended. Returns false if the job runs already or has run in this period.
@@ -29,15 +34,15 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
     /**
      * Starts a run, which the caller must finish. Null if the job runs already or has run in this period.
      *
-     * If the period ends soon, this waits for that, for five minutes at most.
+     * A cron job starts the tick of this host's clock. Otherwise, if the period ends soon, this waits for that, for five minutes at most.
      */
     public fun start(): JobRun? = blocking { job.start() }?.let(::JobRun)
 
     /**
      * Starts the run of [tick], which the caller must finish. Null if that tick has run or is running.
      *
-     * Each tick runs once, however late the one before was. While the run of another tick goes on, this waits for its end. If that takes
-     * longer than a period and 70 s, it fails with [io.keystead.ErrorKind.DEADLINE_EXCEEDED].
+     * It waits for the runs of earlier ticks and through an outage: for the time between this tick and the next, plus 70 s. Then it fails
+     * with [io.keystead.ErrorKind.DEADLINE_EXCEEDED] or [io.keystead.ErrorKind.UNAVAILABLE], and the tick is skipped.
      */
     public fun start(tick: Tick): JobRun? = blocking { job.start(tick) }?.let(::JobRun)
 
