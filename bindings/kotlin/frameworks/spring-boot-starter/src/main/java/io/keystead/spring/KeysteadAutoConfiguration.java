@@ -3,9 +3,8 @@ package io.keystead.spring;
 import io.keystead.blocking.Client;
 import io.keystead.shedlock.KeysteadLockProvider;
 import net.javacrumbs.shedlock.core.LockProvider;
-import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
-import org.springframework.beans.factory.config.EmbeddedValueResolver;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
@@ -13,11 +12,13 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 
 /** The beans of the starter. The three clients share one connection. An application's own bean of the same type takes the place of each. */
 @AutoConfiguration
+@Conditional(KeysteadEnabled.class)
 @EnableConfigurationProperties(KeysteadProperties.class)
 @Import(HealthConfiguration.class)
 public class KeysteadAutoConfiguration {
@@ -46,8 +47,13 @@ public class KeysteadAutoConfiguration {
     }
 
     @Bean
-    static OncePerTickPostProcessor keysteadOncePerTickPostProcessor(ObjectProvider<Client> client, ConfigurableBeanFactory beans) {
-        return new OncePerTickPostProcessor(client, new EmbeddedValueResolver(beans));
+    static OncePerTickPostProcessor keysteadOncePerTickPostProcessor(ConfigurableBeanFactory beans) {
+        return new OncePerTickPostProcessor(beans);
+    }
+
+    @Bean
+    JobLifecycle keysteadJobLifecycle(ConfigurableListableBeanFactory beans) {
+        return new JobLifecycle(beans);
     }
 
     @Configuration(proxyBeanMethods = false)

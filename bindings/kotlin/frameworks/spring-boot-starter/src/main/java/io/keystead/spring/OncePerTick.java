@@ -23,7 +23,10 @@ import java.lang.annotation.Target;
 @Retention(RetentionPolicy.RUNTIME)
 @Target(ElementType.METHOD)
 public @interface OncePerTick {
-    /** The job's name, which may have placeholders. {@code keystead once --list} shows it. */
+    /**
+     * The job's name, which no other method or bean of the application may have. It may contain property placeholders, and {@code {bean}}
+     * for the name of the bean. {@code keystead once --list} shows it.
+     */
     String value();
 
     /** Whether another instance runs a tick again whose run has failed or died. */
@@ -31,4 +34,7 @@ public @interface OncePerTick {
 
     /** Whether ticks that passed during a long run or an outage are run with the next one. Otherwise only the latest tick runs. */
     boolean catchUp() default true;
+
+    /** How long a run outlives an instance that was killed or cut off, such as {@code 1m}. By default 10 seconds. It may have placeholders. */
+    String ttl() default "";
 }

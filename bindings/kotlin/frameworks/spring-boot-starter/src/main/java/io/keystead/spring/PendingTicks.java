@@ -36,7 +36,7 @@ final class PendingTicks {
 
     /** The ticks to run now, the oldest first. */
     synchronized List<Instant> due(Instant now) {
-        boolean catchingUp = catchUp && called;
+        boolean isFirst = !called;
         called = true;
         var due = new ArrayDeque<Instant>();
         long dropped = 0;
@@ -44,13 +44,13 @@ final class PendingTicks {
         for (var tick = schedule.after(last); isDue(last, tick, now); tick = schedule.after(last)) {
             due.add(tick);
             last = tick;
-            if (due.size() > (catchingUp ? MOST : 1)) {
+            if (due.size() > (catchUp && !isFirst ? MOST : 1)) {
                 settled = due.remove();
                 dropped++;
             }
         }
-        if (catchingUp && dropped > 0) {
-            LOG.log(Level.WARNING, "The job \"" + job + "\" is too far behind: this instance skips " + dropped + " ticks up to " + settled);
+        if (!isFirst && dropped > 0) {
+            LOG.log(Level.WARNING, "The job \"" + job + "\" is behind its schedule: this instance skips " + dropped + " ticks up to " + settled);
         }
         return List.copyOf(due);
     }

@@ -6,19 +6,20 @@ import io.keystead.async.Cache;
 import io.keystead.blocking.Client;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.Set;
-import org.springframework.beans.BeanUtils;
+import org.springframework.aop.framework.AopInfrastructureBean;
+import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBean;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBindingPostProcessor;
 import org.springframework.boot.context.properties.bind.BindMethod;
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
-import org.springframework.context.ApplicationContext;
+import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
+import org.springframework.boot.context.properties.source.ConfigurationPropertyState;
+import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.core.NestedExceptionUtils;
-import org.springframework.util.ClassUtils;
 
 /** Keeps the {@link StoredProperties} up to date, and the beans that are bound to them. */
 final class PropertyRefresher implements SmartLifecycle {
@@ -26,7 +27,7 @@ final class PropertyRefresher implements SmartLifecycle {
 
     private final KeysteadProperties settings;
     private final StoredProperties properties;
-    private final ApplicationContext context;
+    private final ConfigurableApplicationContext context;
 
     /** An unreachable cache would end. */
     private final List<Cache> caches = new ArrayList<>();
@@ -34,7 +35,7 @@ final class PropertyRefresher implements SmartLifecycle {
     /** Not the application's client, which may be a bean with another cluster or namespace than the properties came from. */
     private volatile Client client;
 
-    PropertyRefresher(KeysteadProperties settings, StoredProperties properties, ApplicationContext context) {
+    PropertyRefresher(KeysteadProperties settings, StoredProperties properties, ConfigurableApplicationContext context) {
         this.settings = settings;
         this.properties = properties;
         this.context = context;
@@ -76,10 +77,11 @@ final class PropertyRefresher implements SmartLifecycle {
 
     /** Each prefix has a listener, and they must not bind one bean at the same time. */
     private synchronized void refresh(String prefix, CacheEvent event) {
-        var changed = event instanceof CacheEvent.State state
+        var stored = event instanceof CacheEvent.State state
                 ? properties.replace(prefix, state.getView().getKvs())
                 : properties.apply(prefix, ((CacheEvent.Changes) event).getChanges());
-        if (changed.isEmpty()) return;
+        if (stored.isEmpty()) return;
+        var changed = Placeholders.withDependents(context.getEnvironment(), stored);
         LOG.log(Level.INFO, "Properties have changed in the store: " + changed);
         for (var bean : ConfigurationPropertiesBean.getAll(context).values()) {
             if (concerns(bean, changed)) rebind(bean);
@@ -97,19 +99,29 @@ final class PropertyRefresher implements SmartLifecycle {
             LOG.log(Level.WARNING, "The bean " + bean.getName() + " has no setters, so it keeps its properties until a restart");
             return;
         }
+        // The proxy of a scoped bean has no state, and its target is a bean of its own.
+        if (bean.getInstance() instanceof AopInfrastructureBean) return;
         var binder = context.getBean(ConfigurationPropertiesBindingPostProcessor.class);
-        var type = ClassUtils.getUserClass(bean.getInstance());
         try {
-            // Spring validates a bean only after it has changed it, so a copy goes first.
-            if (hasDefaultConstructor(type)) binder.postProcessBeforeInitialization(BeanUtils.instantiateClass(type), bean.getName());
-            binder.postProcessBeforeInitialization(bean.getInstance(), bean.getName());
+            var prefix = ConfigurationPropertyName.of(bean.getAnnotation().prefix());
+            var copy = new WorkingCopy(withoutProxies(bean.getInstance()), prefix, this::hasPropertiesBelow);
+            binder.postProcessBeforeInitialization(copy.get(), bean.getName());
+            copy.publish();
         } catch (RuntimeException failure) {
             var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
             LOG.log(Level.ERROR, "The bean " + bean.getName() + " refuses the properties in the store: " + cause, failure);
         }
     }
 
-    private static boolean hasDefaultConstructor(Class<?> type) {
-        return Arrays.stream(type.getDeclaredConstructors()).anyMatch(constructor -> constructor.getParameterCount() == 0);
+    private boolean hasPropertiesBelow(ConfigurationPropertyName name) {
+        for (var source : ConfigurationPropertySources.get(context.getEnvironment())) {
+            if (source.containsDescendantOf(name) == ConfigurationPropertyState.PRESENT) return true;
+        }
+        return false;
+    }
+
+    private static Object withoutProxies(Object bean) {
+        var target = AopProxyUtils.getSingletonTarget(bean);
+        return target == null ? bean : withoutProxies(target);
     }
 }

@@ -3,6 +3,8 @@ package io.keystead.spring;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.function.UnaryOperator;
 import org.springframework.boot.convert.DurationStyle;
 import org.springframework.scheduling.annotation.Scheduled;
@@ -55,6 +57,33 @@ final class Schedule {
     /** The first tick after {@code time}, or {@link Instant#MAX} if there is none. */
     Instant after(Instant time) {
         return next.apply(time);
+    }
+
+    /** The last {@code count} ticks before {@code tick} and after 1970, the latest first. */
+    List<Instant> before(Instant tick, int count) {
+        var ticks = new ArrayList<Instant>();
+        for (var time = previous(tick); time != null && ticks.size() < count; time = previous(time)) ticks.add(time);
+        return ticks;
+    }
+
+    /** Spring's cron expressions only search forward, so this bisects for the last second whose next tick is still before {@code tick}. */
+    private Instant previous(Instant tick) {
+        long near = 0;
+        long far = 1;
+        while (!after(tick.minusSeconds(far)).isBefore(tick)) {
+            if (far >= tick.getEpochSecond()) return null;
+            near = far;
+            far = Math.min(2 * far, tick.getEpochSecond());
+        }
+        while (far - near > 1) {
+            long middle = (near + far) / 2;
+            if (after(tick.minusSeconds(middle)).isBefore(tick)) {
+                far = middle;
+            } else {
+                near = middle;
+            }
+        }
+        return after(tick.minusSeconds(far));
     }
 
     /** The time after which the ticks concern an application that started at {@code start}. */

@@ -18,6 +18,7 @@ import org.springframework.core.env.StandardEnvironment;
 final class StoredPropertiesLoader implements ApplicationContextInitializer<ConfigurableApplicationContext> {
     @Override
     public void initialize(ConfigurableApplicationContext context) {
+        if (!KeysteadEnabled.in(context.getEnvironment())) return;
         var settings = Binder.get(context.getEnvironment()).bindOrCreate(KeysteadProperties.PREFIX, KeysteadProperties.class);
         if (settings.config().prefixes().isEmpty()) return;
 

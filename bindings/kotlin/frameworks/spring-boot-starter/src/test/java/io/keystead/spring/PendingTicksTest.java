@@ -57,6 +57,15 @@ class PendingTicksTest {
     }
 
     @Test
+    void a_schedule_lists_its_earlier_ticks() {
+        var irregular = Schedule.cron("0,1 0 9 * * *", "UTC");
+        var yesterday = at("09:00:01").minus(Duration.ofDays(1));
+        assertEquals(List.of(at("09:00:00"), yesterday, yesterday.minusSeconds(1)), irregular.before(at("09:00:01"), 3));
+        assertEquals(List.of(at("08:00:00")), Schedule.fixedRate(Duration.ofHours(1)).before(at("09:00:00"), 1));
+        assertEquals(55, Schedule.cron("@yearly", "UTC").before(Instant.parse("2026-01-01T00:00:00Z"), 64).size());
+    }
+
+    @Test
     void a_disabled_schedule_has_no_ticks() {
         assertEquals(List.of(), started(Schedule.cron("-", ""), true).due(at("09:00:00")));
     }
