@@ -26,7 +26,7 @@ use crate::output::coordination::job_line;
 use crate::program_output::ProgramOutput;
 use crate::terminal::report;
 
-/// The longest time that the program gets to stop when another run may begin. Then it is killed.
+/// When another run may begin, the program gets a fifth of the TTL to stop, and at most this. Then it is killed.
 const MAX_GRACE: Duration = Duration::from_secs(5);
 
 const USAGE: &str =
@@ -144,7 +144,14 @@ impl Once {
                 let cron = cron.map_err(|error| CommandError::arguments(error.message))?;
                 client.cron_job(bytes(name), cron)
             }
-            (None, Some(every)) => client.job(bytes(name), every),
+            (None, Some(every)) => {
+                if self.tick && matches!(every.as_secs() / 86_400, 30 | 31) {
+                    report(
+                        "Warning: no period fits a calendar month, so a monthly job would miss runs: use --cron",
+                    );
+                }
+                client.job(bytes(name), every)
+            }
             (None, None) => return Err(CommandError::arguments(USAGE)),
         };
         let job = job.with_ttl(Duration::from_secs(self.ttl));

@@ -107,6 +107,25 @@ struct Caller<'a, S: Store> {
     yields_until: Instant,
 }
 
+/// What a round has learned about the job's last run.
+struct LastRun {
+    revision: i64,
+    record: Record,
+    /// `None` while the run goes on.
+    failed: Option<bool>,
+}
+
+impl LastRun {
+    fn backlog(&self) -> Backlog {
+        self.record.backlog.clone().unwrap_or_default()
+    }
+
+    /// The run of an older client would be lost by any change of its record.
+    fn is_writable(&self) -> bool {
+        self.failed.is_some() || self.record.backlog.is_some()
+    }
+}
+
 /// The result of a round.
 enum Round {
     Claimed,
@@ -178,20 +197,19 @@ impl<S: Store> Caller<'_, S> {
     }
 
     async fn round_of_tick(&mut self, tick: i64) -> Result<Round> {
-        let (revision, Some(last)) = self.read().await? else {
+        let (revision, last) = self.read().await?;
+        let Some(record) = last else {
             let ticks = Some(Ticks::first(tick));
-            return self
-                .claim(self.seen_revision, ticks, Backlog::default())
-                .await;
+            return self.claim(revision, ticks, Backlog::default()).await;
         };
-        let mut backlog = last.backlog.clone().unwrap_or_default();
-        let ticks = match &last.ticks {
+        let ticks = match &record.ticks {
             Some(ticks) => ticks.clone(),
             // A run without a tick counts for the tick that was due when it started.
-            None => Ticks::first(self.job.schedule.due_at(last.process.since, tick)?),
+            None => Ticks::first(self.job.schedule.due_at(record.process.since, tick)?),
         };
-        if self.owns(last.alive) {
+        if self.owns(record.alive) {
             // The claim was written, but its response or its session was lost.
+            let backlog = record.backlog.unwrap_or_default();
             return self.claim(revision, Some(ticks), backlog).await;
         }
         let same_tick = ticks.last == tick;
@@ -204,57 +222,56 @@ impl<S: Store> Caller<'_, S> {
             Err(too_old) if self.knows_schedule() => return Err(too_old),
             Err(too_old) => Some(too_old),
         };
-        let failed = self.store.has_failed(&last).await?;
-        // The run of an older client would be lost by any change of its record.
-        let is_writable = failed.is_some() || last.backlog.is_some();
+        let last = LastRun {
+            failed: self.store.has_failed(&record).await?,
+            revision,
+            record,
+        };
         if let Some(error) = refusal {
+            let mut backlog = last.backlog();
             backlog.skip(tick);
-            let written = !is_writable || self.update(revision, last, backlog).await?;
-            return Ok(if written {
-                Round::Fail(error)
-            } else {
-                Round::Conflict
-            });
+            return self.update(last, backlog, Round::Fail(error)).await;
         }
-        match failed {
+        match last.failed {
             Some(false) if same_tick => return Ok(Round::NothingToDo),
             // A retry waits for the result, however long the run takes.
             None if same_tick => self.deadline = Instant::now() + self.patience,
             _ => {}
         }
+        self.take_turn(last, ticks, tick).await
+    }
 
-        let is_behind = self
-            .prune(&mut backlog, &ticks, tick, failed.is_none())
-            .await?;
-        let next_due = ticks.next_due(last.every_secs, tick);
-        if mem::replace(&mut self.could_not_queue, !is_writable) && next_due < tick {
+    /// Claims the run of `tick` if it is next. Otherwise it waits in the queue, or skips the tick at the deadline.
+    async fn take_turn(&mut self, last: LastRun, ticks: Ticks, tick: i64) -> Result<Round> {
+        let (mut backlog, is_running) = (last.backlog(), last.failed.is_none());
+        let is_behind = self.prune(&mut backlog, &ticks, tick, is_running).await?;
+        let next_due = ticks.next_due(last.record.every_secs, tick);
+        if mem::replace(&mut self.could_not_queue, !last.is_writable()) && next_due < tick {
             self.yields_until = self.deadline.min(Instant::now() + QUEUE_UP);
         }
         let yields = Instant::now() < self.yields_until;
-        if let Some(failed) = failed.filter(|_| !is_behind && !yields) {
+        if let Some(failed) = last.failed.filter(|_| !is_behind && !yields) {
             self.skip_passed(&mut backlog, &ticks, next_due, tick);
             let ticks = ticks.followed_by(tick, failed);
-            return self.claim(revision, Some(ticks), backlog).await;
+            return self.claim(last.revision, Some(ticks), backlog).await;
         }
-
-        let round = if Instant::now() >= self.deadline {
-            backlog.waiting.retain(|waiter| !self.owns(waiter.alive));
+        backlog.waiting.retain(|waiter| !self.owns(waiter.alive));
+        if Instant::now() >= self.deadline {
             if !ticks.contains(tick) {
                 backlog.skip(tick);
             }
-            Round::Fail(still_running(self.patience))
-        } else {
-            if is_writable {
-                self.join_queue(&mut backlog, tick).await?;
-            }
-            Round::Wait(if yields {
-                self.yields_until
-            } else {
-                self.deadline
-            })
+            let skipped = Round::Fail(still_running(self.patience));
+            return self.update(last, backlog, skipped).await;
+        }
+        if last.is_writable() && backlog.has_room_for(tick) {
+            let alive = self.lease().await?;
+            backlog.waiting.insert(Waiter { tick, alive });
+        }
+        let limit = match yields {
+            true => self.yields_until,
+            false => self.deadline,
         };
-        let written = !is_writable || self.update(revision, last, backlog).await?;
-        Ok(if written { round } else { Round::Conflict })
+        self.update(last, backlog, Round::Wait(limit)).await
     }
 
     /// Removes the waiters that have gone, and records their ticks as skipped. Returns whether `tick` must wait: for the
@@ -284,15 +301,6 @@ impl<S: Store> Caller<'_, S> {
         Ok(is_behind)
     }
 
-    async fn join_queue(&mut self, backlog: &mut Backlog, tick: i64) -> Result<()> {
-        backlog.waiting.retain(|waiter| !self.owns(waiter.alive));
-        if backlog.has_room_for(tick) {
-            let alive = self.lease().await?;
-            backlog.waiting.insert(Waiter { tick, alive });
-        }
-        Ok(())
-    }
-
     /// Records the scheduled times in `from..tick` that have not run. Their callers could not reach the cluster, or there
     /// were none. A new schedule reaches no further back than `from`, where the old one expected a run.
     fn skip_passed(&self, backlog: &mut Backlog, ticks: &Ticks, from: i64, tick: i64) {
@@ -307,14 +315,20 @@ impl<S: Store> Caller<'_, S> {
         }
     }
 
-    /// Writes the backlog if it has changed. Returns false if another caller has changed the record.
-    async fn update(&self, revision: i64, last: Record, backlog: Backlog) -> Result<bool> {
-        if last.backlog.as_ref() == Some(&backlog) {
-            return Ok(true);
+    /// Writes the backlog if it has changed, and returns `round` unless another caller has changed the record first.
+    async fn update(&self, last: LastRun, backlog: Backlog, round: Round) -> Result<Round> {
+        if !last.is_writable() || last.record.backlog.as_ref() == Some(&backlog) {
+            return Ok(round);
         }
-        let backlog = Some(backlog);
-        let record = Record { backlog, ..last };
-        self.store.replace(&self.job.key, revision, &record).await
+        let record = Record {
+            backlog: Some(backlog),
+            ..last.record
+        };
+        let written = self.store.replace(&self.job.key, last.revision, &record);
+        Ok(match written.await? {
+            true => round,
+            false => Round::Conflict,
+        })
     }
 
     /// Begins a run and its period, if the job's key still has `revision`.

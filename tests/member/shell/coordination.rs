@@ -140,6 +140,8 @@ async fn once_follows_a_cron_schedule_and_lists_the_times_that_it_skipped() {
         let (_, json, _) = run(server, "once --list -w json").await;
         let json: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
         assert_eq!(json[0]["skipped"][1], "2026-03-31T22:00:00Z");
+        let (code, _, errors) = run(server, "once --every 30d --tick older -- true").await;
+        assert!(code == 0 && errors.contains("use --cron"), "{errors}");
         let by_clock = format!("{once} other -- echo ran");
         assert_eq!(run(server, &by_clock).await, line(0, "ran\n", ""));
     })

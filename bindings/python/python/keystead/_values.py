@@ -7,7 +7,7 @@ import os
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from os import PathLike
-from typing import Any, NamedTuple, Protocol, TypeAlias, TypedDict
+from typing import Any, NamedTuple, Protocol, TypeAlias, TypedDict, final
 
 from . import _native
 from ._native import Compare, Header, KeyValue, Op
@@ -268,6 +268,7 @@ class _LastRun(NamedTuple):
     """The length of the period in seconds. For a cron job, the time from its tick to the next."""
 
 
+@final
 class JobStatus(_LastRun):
     """A job and its last run: a named tuple of `name`, `state`, `exit_code`, `took`, `output`, `process` and `every`.
 
