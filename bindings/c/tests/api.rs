@@ -88,13 +88,14 @@ fn every_scenario_runs() {
 }
 
 /// What programs in C++ call directly, or have other means for.
-const ONLY_IN_C: [&str; 13] = [
+const ONLY_IN_C: [&str; 14] = [
     "ks_text",
     "ks_key",
     "ks_prefix",
     "ks_from_key",
     "ks_between",
     "ks_put_if",
+    "ks_job_list",
     "ks_set_log",
     "ks_submit",
     "ks_queue_new",

@@ -53,7 +53,7 @@ pub struct Once {
     #[arg(last = true)]
     program: Vec<OsString>,
     /// The schedule as a cron expression, such as '0 3 * * *' or @monthly
-    #[arg(long, value_name = "EXPRESSION", conflicts_with_all = ["every", "tick"])]
+    #[arg(long, value_name = "EXPRESSION", conflicts_with_all = ["every", "tick", "offset"])]
     cron: Option<String>,
     /// The time zone of --cron, such as Europe/Berlin [default: this host's]
     #[arg(long, value_name = "ZONE", requires = "cron", conflicts_with = "every")]

@@ -64,7 +64,10 @@ function card({ key, name, process, everySecs, cron, tickSecs, skippedSecs, stat
       ["Started", relativeTime(process.sinceSecs)],
       ["Took", result ? latency(result.tookSecs) : blank()],
       [dueSecs * 1000 < Date.now() ? "Became due" : "Due again", relativeTime(dueSecs)],
-      ["Skipped", skippedSecs.length > 0 ? h("span", `${skippedSecs.length}, last `, relativeTime(lastSkipSecs)) : blank()],
+      [
+        "Skipped",
+        skippedSecs.length > 0 ? h("span", `${skippedSecs.length}, last `, relativeTime(lastSkipSecs)) : blank(),
+      ],
     ]),
     output && h("details", { open: state === "failed" }, h("summary", "Output"), h("pre.code", output)),
   );
