@@ -11,8 +11,8 @@ use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
+use crate::crl::{self, Revoked};
 use crate::reload::Reload;
-use crate::revocation::{self, Revoked};
 use crate::roots::{self, Roots};
 use crate::settings::{Settings, unusable};
 use crate::validity::Validity;
@@ -67,7 +67,7 @@ impl Acceptor {
             roots: verifies
                 .then(|| roots::follow(settings.trusted_ca.clone()))
                 .transpose()?,
-            revoked: list.map(revocation::follow).transpose()?,
+            revoked: list.map(crl::follow).transpose()?,
             identity: files::key_pair(settings.identity.clone())?,
             settings,
         };

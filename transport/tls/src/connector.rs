@@ -13,11 +13,11 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::client_stream::ClientStream;
+use crate::crl::{self, Revoked};
 use crate::files;
 use crate::files::KeyPair;
 use crate::protocol::Protocols;
 use crate::reload::Reload;
-use crate::revocation::{self, Revoked};
 use crate::roots::{self, Roots};
 use crate::settings::{Allowed, Settings, unusable};
 use crate::validity::Validity;
@@ -101,7 +101,7 @@ impl Connector {
             revoked: settings
                 .revocation_list
                 .clone()
-                .map(revocation::follow)
+                .map(crl::follow)
                 .transpose()?,
             identity: settings.identity.clone().map(files::key_pair).transpose()?,
             settings,

@@ -15,13 +15,13 @@ mod file_version;
 mod files;
 mod handshake_error;
 // It accepts connections for the server, which does not run on Windows.
+mod crl;
 #[cfg(unix)]
 mod handshakes;
 mod peer_address;
 mod pem;
 mod protocol;
 mod reload;
-mod revocation;
 mod roots;
 mod settings;
 mod validity;

@@ -13,7 +13,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use crate::revocation::Revoked;
+use crate::crl::Revoked;
 use crate::roots::Roots;
 use crate::settings::Allowed;
 use crate::x509::{Cause, Certificate, Purpose, Refusal, chain};
