@@ -12,7 +12,9 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
 use crate::crl::{self, Revoked};
+use crate::holder::Holder;
 use crate::reload::Reload;
+use crate::revocation::Revocations;
 use crate::roots::{self, Roots};
 use crate::settings::{Settings, unusable};
 use crate::validity::Validity;
@@ -33,6 +35,7 @@ pub struct Acceptor {
     /// None if clients need no certificate.
     roots: Option<Reload<Roots>>,
     revoked: Option<Reload<Revoked>>,
+    revocations: Option<Revocations>,
 }
 
 /// The identity of a client.
@@ -41,6 +44,8 @@ pub struct ClientIdentity {
     /// The common name in the client's verified certificate, empty if it has none. None if the
     /// client need not have a certificate.
     pub common_name: Option<Arc<str>>,
+    /// None unless that certificate comes from a CA of `keystead init`.
+    pub holder: Option<Arc<Holder>>,
 }
 
 /// An encrypted connection without its socket. It can move to another runtime.
@@ -68,12 +73,22 @@ impl Acceptor {
                 .then(|| roots::follow(settings.trusted_ca.clone()))
                 .transpose()?,
             revoked: list.map(crl::follow).transpose()?,
+            revocations: None,
             identity: files::key_pair(settings.identity.clone())?,
             settings,
         };
         // Refuse unusable protocols now, not at the first handshake.
         acceptor.configure()?;
         Ok(acceptor)
+    }
+
+    /// Also rejects the certificates that the cluster has revoked.
+    #[must_use]
+    pub fn rejecting(self, revocations: Revocations) -> Self {
+        Self {
+            revocations: Some(revocations),
+            ..self
+        }
     }
 
     /// The certificates that the next handshake sends or trusts, except for the system's authorities.
@@ -105,6 +120,7 @@ impl Acceptor {
             if let Some(address) = address.filter(|_| self.settings.checks_address) {
                 peer_address::check(&certificate, address.to_canonical()).await?;
             }
+            client.holder = Holder::of(&certificate).map(Arc::new);
             client.common_name = Some(certificate.subject.common_name.into());
         }
         let session = Session {
@@ -120,6 +136,7 @@ impl Acceptor {
         let verifier = Verifier::new(
             self.roots.as_ref().map(Reload::get),
             self.revoked.as_ref().map(Reload::get),
+            self.revocations.clone(),
             self.settings.allowed.clone(),
             self.provider.signature_verification_algorithms,
         );

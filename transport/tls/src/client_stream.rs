@@ -8,6 +8,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::client::TlsStream;
 
 use crate::handshake_error;
+use crate::holder::Holder;
 
 /// An encrypted connection that this process opened. In TLS 1.3 the server refuses a certificate only after the client's
 /// handshake, so the first read returns that error.
@@ -18,6 +19,11 @@ impl<S> ClientStream<S> {
     /// The protocol that the server has chosen by ALPN, if it has chosen one.
     pub fn protocol(&self) -> Option<&[u8]> {
         self.0.get_ref().1.alpn_protocol()
+    }
+
+    /// The holder of the server's certificate, if that comes from a CA of `keystead init`.
+    pub fn holder(&self) -> Option<Holder> {
+        Holder::of_der(self.0.get_ref().1.peer_certificates()?.first()?)
     }
 }
 

@@ -154,6 +154,7 @@ impl Shared {
         let verifier = Verifier::new(
             roots,
             self.revoked.as_ref().map(Reload::get),
+            None,
             settings.allowed.clone(),
             provider.signature_verification_algorithms,
         );

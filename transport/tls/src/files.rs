@@ -11,6 +11,7 @@ use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey};
 
 use crate::pem;
+use crate::redact::redact;
 use crate::reload::Reload;
 use crate::x509::Certificate;
 
@@ -67,8 +68,11 @@ fn private_key(file: &[u8]) -> Result<Arc<dyn SigningKey>, String> {
 }
 
 pub(crate) fn contents(path: &Path) -> io::Result<Vec<u8>> {
-    fs::read(path)
-        .map_err(|error| io::Error::new(error.kind(), format!("open {}: {error}", path.display())))
+    fs::read(path).map_err(|error| {
+        // People give a key's contents instead of its file.
+        let path = redact(&path.to_string_lossy());
+        io::Error::new(error.kind(), format!("open {path}: {error}"))
+    })
 }
 
 /// Adds the file's name to an error.

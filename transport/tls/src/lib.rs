@@ -18,10 +18,13 @@ mod handshake_error;
 mod crl;
 #[cfg(unix)]
 mod handshakes;
+mod holder;
 mod peer_address;
 mod pem;
 mod protocol;
+mod redact;
 mod reload;
+mod revocation;
 mod roots;
 mod settings;
 mod validity;
@@ -35,6 +38,9 @@ pub use files::KeyPair;
 pub use handshake_error::is_plain_text;
 #[cfg(unix)]
 pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket};
+pub use holder::{CaKind, CaName, Holder};
 pub use protocol::{CipherSuite, Protocols, Version};
+pub use redact::{REDACTED, redact};
+pub use revocation::{Revocation, Revocations};
 pub use settings::{Allowed, Settings};
 pub use validity::{Expiry, Validity};

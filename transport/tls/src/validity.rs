@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio_rustls::rustls::sign::CertifiedKey;
 
 use crate::files::KeyPair;
+use crate::holder::Holder;
 use crate::reload::Reload;
 use crate::roots::{self, Roots};
 use crate::x509::Certificate;
@@ -19,7 +20,7 @@ const NOTICE_SECS: i64 = 30 * 24 * 60 * 60;
 pub struct Validity {
     /// The file with the certificate.
     pub file: PathBuf,
-    /// The common name, or the whole subject if it has none.
+    /// The common name. Without one, the name of its [`Holder`] or the whole subject.
     pub subject: String,
     /// The end, in seconds since 1970.
     pub end_secs: i64,
@@ -76,7 +77,8 @@ impl Validity {
     fn of(file: &Path, certificate: &Certificate) -> Self {
         Self {
             file: file.to_owned(),
-            subject: certificate.subject.shown.clone(),
+            subject: Holder::of(certificate)
+                .map_or_else(|| certificate.subject.shown.clone(), |it| it.name),
             end_secs: certificate.validity.not_after.timestamp(),
             start_secs: certificate.validity.not_before.timestamp(),
         }

@@ -14,6 +14,8 @@ use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifie
 use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use crate::crl::Revoked;
+use crate::holder::Holder;
+use crate::revocation::Revocations;
 use crate::roots::Roots;
 use crate::settings::Allowed;
 use crate::x509::{Cause, Certificate, Purpose, Refusal, chain};
@@ -24,6 +26,7 @@ pub(crate) struct Verifier {
     roots: Option<Arc<Roots>>,
     root_names: OnceLock<Vec<DistinguishedName>>,
     revoked: Option<Arc<Revoked>>,
+    revocations: Option<Revocations>,
     allowed: Allowed,
     algorithms: WebPkiSupportedAlgorithms,
     /// rustls's errors can carry either a text or the right alert, so the text is kept here.
@@ -34,6 +37,7 @@ impl Verifier {
     pub(crate) fn new(
         roots: Option<Arc<Roots>>,
         revoked: Option<Arc<Revoked>>,
+        revocations: Option<Revocations>,
         allowed: Allowed,
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Arc<Self> {
@@ -41,6 +45,7 @@ impl Verifier {
             roots,
             root_names: OnceLock::new(),
             revoked,
+            revocations,
             allowed,
             algorithms,
             refusal: OnceLock::new(),
@@ -77,6 +82,11 @@ impl Verifier {
                 .find(|it| revoked.contains(&it.serial))
         {
             return Err(found.refusal(Cause::Revoked));
+        }
+        if let Some(revocations) = &self.revocations
+            && Holder::of(&leaf).is_some_and(|holder| revocations.is_revoked(&holder))
+        {
+            return Err(leaf.refusal(Cause::Revoked));
         }
         match self.allowed.permits(&leaf) {
             true => Ok(leaf),

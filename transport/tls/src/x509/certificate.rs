@@ -2,7 +2,9 @@
 
 use tokio_rustls::rustls::pki_types::{AlgorithmIdentifier, UnixTime};
 use x509_parser::asn1_rs::{Any, Tag};
-use x509_parser::oid_registry::OID_X509_COMMON_NAME;
+use x509_parser::oid_registry::{
+    OID_X509_COMMON_NAME, OID_X509_DN_QUALIFIER, OID_X509_ORGANIZATIONAL_UNIT,
+};
 use x509_parser::prelude::{FromDer as _, Validity, X509Certificate, X509Name, X509Version};
 
 use super::extensions::Extensions;
@@ -16,7 +18,7 @@ const SHOWN_CHARS: usize = 100;
 #[derive(Debug)]
 pub(crate) struct Certificate {
     pub(crate) subject: Name,
-    pub(super) issuer: Name,
+    pub(crate) issuer: Name,
     /// Big-endian, in as few bytes as possible.
     pub(crate) serial: Vec<u8>,
     pub(crate) key: PublicKey,
@@ -35,6 +37,10 @@ pub(crate) struct Name {
     pub(crate) der: Vec<u8>,
     /// Empty if there is none. As in Go, the last of several counts.
     pub(crate) common_name: String,
+    /// The organizational unit, likewise.
+    pub(crate) unit: String,
+    /// The `dnQualifier`, likewise.
+    pub(crate) qualifier: String,
     /// The name in messages.
     pub(crate) shown: String,
 }
@@ -134,17 +140,23 @@ impl Certificate {
 
 impl Name {
     fn parse(name: &X509Name<'_>) -> Result<Self, Cause> {
-        let mut common_name = String::new();
+        let [mut common_name, mut unit, mut qualifier] = [const { String::new() }; 3];
         for attribute in name.iter_attributes() {
             let value = text(attribute.attr_value())
                 .ok_or_else(|| malformed("a name has an invalid or unsupported string"))?;
             if *attribute.attr_type() == OID_X509_COMMON_NAME {
                 common_name = value;
+            } else if *attribute.attr_type() == OID_X509_ORGANIZATIONAL_UNIT {
+                unit = value;
+            } else if *attribute.attr_type() == OID_X509_DN_QUALIFIER {
+                qualifier = value;
             }
         }
         Ok(Self {
             der: name.as_raw().to_vec(),
             common_name,
+            unit,
+            qualifier,
             shown: shown(name),
         })
     }
