@@ -8,9 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::endpoints::split_endpoints;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::profile::{self, Profile};
 use crate::telemetry::TelemetrySink;
+use crate::text_file;
 
 /// The options of a client. All fields except the endpoints have defaults that suit production.
 ///
@@ -99,7 +100,8 @@ impl ConnectOptions {
     }
 
     /// The default options with the endpoints and certificates of a profile: a folder that `keystead init` or
-    /// `keystead cert user` wrote. The endpoints are read now, and the certificates for every new connection.
+    /// `keystead cert user` wrote. The endpoints and a password are read now, and the certificates for every new
+    /// connection.
     ///
     /// ```no_run
     /// # use keystead_client::{Client, ConnectOptions};
@@ -119,6 +121,9 @@ impl ConnectOptions {
                 identity: identity.map(|(certificate, key)| Identity { certificate, key }),
                 ..Tls::default()
             },
+            credentials: profile
+                .login
+                .map(|(user, password)| Credentials::new(user, password)),
             ..ConnectOptions::new(profile.endpoints)
         })
     }
@@ -128,8 +133,9 @@ impl ConnectOptions {
     /// endpoints separated by commas; the default is `http://127.0.0.1:2379`. `ETCDCTL_CACERT`, `ETCDCTL_CERT` and
     /// `ETCDCTL_KEY` are TLS files. `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true` disables the verification of server
     /// certificates. `ETCDCTL_USER` is the user, or `user:password` when `ETCDCTL_PASSWORD` is not set.
+    /// `ETCDCTL_PASSWORD_FILE` is a file with the password, and takes precedence.
     ///
-    /// If the profile cannot be used, the options have no endpoints, and creating a client fails with the reason.
+    /// If the profile or that file cannot be used, the options have no endpoints, and creating a client fails with the reason.
     pub fn from_env() -> ConnectOptions {
         ConnectOptions::try_from_env().unwrap_or_else(|_| ConnectOptions::new(Vec::<String>::new()))
     }
@@ -137,7 +143,7 @@ impl ConnectOptions {
     /// Like [`ConnectOptions::from_env`], but fails at once.
     ///
     /// # Errors
-    /// See [`ConnectOptions::from_profile`].
+    /// `InvalidArgument`: the profile or the file with the password cannot be read.
     pub fn try_from_env() -> Result<ConnectOptions> {
         let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let base = match std::env::var_os(profile::VARIABLE).filter(|it| !it.is_empty()) {
@@ -145,7 +151,16 @@ impl ConnectOptions {
             None => ConnectOptions::default(),
         };
         let endpoints = set("ETCDCTL_ENDPOINTS").map_or(base.endpoints, |text| vec![text]);
-        let credentials = set("ETCDCTL_USER").map(|user| match set("ETCDCTL_PASSWORD") {
+        let password = match set("ETCDCTL_PASSWORD_FILE") {
+            // The value is not quoted, because it may be the password itself.
+            Some(file) => Some(text_file::read_secret(Path::new(&file)).map_err(|error| {
+                Error::invalid(format!(
+                    "cannot read the file of ETCDCTL_PASSWORD_FILE: {error}"
+                ))
+            })?),
+            None => set("ETCDCTL_PASSWORD"),
+        };
+        let credentials = set("ETCDCTL_USER").map(|user| match password {
             Some(password) => Credentials::new(user, password),
             None => {
                 let (user, password) = user.split_once(':').unwrap_or((&user, ""));
@@ -165,7 +180,7 @@ impl ConnectOptions {
                 dangerously_skip_verify: set("ETCDCTL_INSECURE_SKIP_TLS_VERIFY")
                     .is_some_and(|word| is_true(&word)),
             },
-            credentials,
+            credentials: credentials.or(base.credentials),
             ..ConnectOptions::new(endpoints)
         })
     }
@@ -207,12 +222,23 @@ pub struct Tls {
 }
 
 /// A client certificate and its private key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
     /// The PEM file with the certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
     /// The PEM file with the private key.
     pub key: PathBuf,
+}
+
+/// Hides a key that was given in the place of its file.
+impl fmt::Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = |file: &Path| keystead_tls::redact(&file.to_string_lossy());
+        f.debug_struct("Identity")
+            .field("certificate", &shown(&self.certificate))
+            .field("key", &shown(&self.key))
+            .finish()
+    }
 }
 
 /// A user and a password.

@@ -19,6 +19,10 @@ pub const AUTHORITY: &str = "ca.crt";
 pub const CERTIFICATE: &str = "client.crt";
 /// The file with the key of that certificate.
 pub const KEY: &str = "client.key";
+/// The file with the name of a user who logs in with a password.
+pub const USER: &str = "user";
+/// The file with that password.
+pub const PASSWORD: &str = "password";
 
 /// The contents of a profile. Its paths are absolute, because a program may change its directory before it reconnects.
 pub(crate) struct Profile {
@@ -26,6 +30,8 @@ pub(crate) struct Profile {
     pub(crate) authority: Option<PathBuf>,
     /// The certificate and its key.
     pub(crate) identity: Option<(PathBuf, PathBuf)>,
+    /// The user and the password.
+    pub(crate) login: Option<(String, String)>,
 }
 
 impl Profile {
@@ -45,11 +51,19 @@ impl Profile {
         })?;
         // A link without a target counts, so that it causes an error and not a connection without the file.
         let present = |name| Some(folder.join(name)).filter(|it| it.symlink_metadata().is_ok());
-        let identity = match (present(CERTIFICATE), present(KEY)) {
-            (Some(certificate), Some(key)) => Some((certificate, key)),
-            (None, None) => None,
-            (Some(_), None) => return Err(unusable(&format!("it lacks {KEY}"))),
-            (None, Some(_)) => return Err(unusable(&format!("it lacks {CERTIFICATE}"))),
+        let pair = |one, other| match (present(one), present(other)) {
+            (Some(_), None) => Err(unusable(&format!("it lacks {other}"))),
+            (None, Some(_)) => Err(unusable(&format!("it lacks {one}"))),
+            (one, other) => Ok(one.zip(other)),
+        };
+        let identity = pair(CERTIFICATE, KEY)?;
+        let line = |name| {
+            let read = text_file::read_secret(&folder.join(name));
+            read.map_err(|error| unusable(&format!("{name}: {error}")))
+        };
+        let login = match pair(USER, PASSWORD)? {
+            Some(_) => Some((line(USER)?, line(PASSWORD)?)),
+            None => None,
         };
         let authority = present(AUTHORITY);
         let endpoints = endpoints(&text, authority.is_some() || identity.is_some());
@@ -60,6 +74,7 @@ impl Profile {
             endpoints,
             authority,
             identity,
+            login,
         })
     }
 }
@@ -109,5 +124,6 @@ mod tests {
         assert!(refusal(&[]).contains("not a folder with a file `endpoints`"));
         assert!(refusal(&[(ENDPOINTS, b"# none")]).contains("names none"));
         assert!(refusal(&[(ENDPOINTS, b"a:1"), (CERTIFICATE, b"")]).contains("lacks client.key"));
+        assert!(refusal(&[(ENDPOINTS, b"a:1"), (PASSWORD, b"x")]).contains("lacks user"));
     }
 }

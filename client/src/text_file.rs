@@ -21,6 +21,17 @@ pub fn read(file: &Path) -> io::Result<String> {
     decode(&bytes).ok_or_else(|| io::Error::other("it is neither UTF-8 nor UTF-16"))
 }
 
+/// Reads a password or another secret: the whole file without the line ends after it.
+///
+/// # Errors
+/// Those of [`read`], and an empty file. The text never quotes the contents.
+pub fn read_secret(file: &Path) -> io::Result<String> {
+    match read(file)?.trim_end_matches(['\r', '\n']) {
+        "" => Err(io::Error::other("it is empty")),
+        secret => Ok(secret.to_owned()),
+    }
+}
+
 /// Decodes a file by its byte order mark: UTF-8 or UTF-16. Editors and shells on Windows write both.
 pub fn decode(bytes: &[u8]) -> Option<String> {
     let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {

@@ -10,7 +10,8 @@ use keystead_client::{CallOptions, ConnectOptions, Credentials, Identity, Tls};
 use crate::refused::Refused;
 
 /// What a program says about its connection. The rest has the client's defaults, or the values of the `ETCDCTL_*` variables.
-#[derive(Clone, Debug, Default)]
+/// It has no `Debug`, which would show the password.
+#[derive(Clone, Default)]
 #[allow(
     missing_docs,
     reason = "they are the fields of ConnectOptions, CallOptions and Tls"
