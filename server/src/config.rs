@@ -370,6 +370,12 @@ impl Default for WarnAfter {
     }
 }
 
+/// Whether the value of a flag of `keystead serve` may contain a password or a token, so that nothing may show it.
+pub fn is_secret_flag(name: &str) -> bool {
+    let endings = ["password", "password-file", "-user", "discovery-token"];
+    endings.iter().any(|ending| name.ends_with(ending))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -50,6 +50,12 @@ impl GrpcStatus {
         Code::FailedPrecondition,
         "etcdserver: authentication stays on, because this member runs with --require-auth",
     );
+    /// A new password for a user who was added without one.
+    pub const PASSWORDLESS_USER: Self = Self::of(
+        Code::FailedPrecondition,
+        "etcdserver: the user was added without a password and cannot get one; add another user, \
+         with `keystead user add` or `keystead cert user --gateway`",
+    );
     /// The health service does not know the requested service.
     pub const UNKNOWN_HEALTH_SERVICE: Self = Self::of(Code::NotFound, "unknown service");
 

@@ -23,6 +23,9 @@ pub type ResponseFuture = Pin<Box<dyn Future<Output = Option<Bytes>> + Send>>;
 
 /// Follows this member's state. Calls are in order and on the core thread, unless a method says otherwise.
 pub trait Observer: Send + Sync {
+    /// The stored state was opened. Called on the starting thread, before any entry is applied or any member connects.
+    fn opened(&self, _reader: &Reader) {}
+
     /// A log entry was applied. Readers can already see it. The proposers are answered after this returns.
     fn applied(&self, entry: EntryId, applied: &Applied);
 

@@ -11,7 +11,7 @@ use keystead_proto::etcdserverpb::Member;
 use keystead_state::Limits;
 use keystead_storage::data_dir::Identity;
 use keystead_storage::flusher;
-use keystead_tls::{Connector, Handshakes};
+use keystead_tls::{Connector, Handshakes, Revocations};
 
 /// Payload bytes in one log entry. A single larger request gets an entry of its own.
 pub(crate) const ENTRY_BYTES: usize = 1 << 20;
@@ -168,6 +168,8 @@ pub struct PeerTls {
     pub connector: Arc<Connector>,
     /// For connections that other members open.
     pub handshakes: Arc<Handshakes>,
+    /// The certificates that the cluster has revoked.
+    pub revocations: Revocations,
     /// The address from which this member connects, because the others look for it in its certificate. By default the
     /// system chooses one.
     pub local_ip: Option<IpAddr>,

@@ -1,9 +1,8 @@
 //! Finds out who makes a call. While authentication is off, this costs one atomic load.
 
-use std::sync::atomic::Ordering;
-
 use keystead_state::{Auth, Refusal};
 
+use super::ROOT;
 use super::caller::Caller;
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
@@ -13,7 +12,7 @@ impl LocalMember {
     /// applied here yet. Then [`LocalMember::caller`] must wait for it.
     pub(crate) fn caller_now(&self, metadata: &Metadata) -> Option<Result<Caller, Refusal>> {
         if !self.reader.auth_enabled() {
-            return Some(Ok(Caller::AuthDisabled));
+            return Some(self.without_auth(metadata));
         }
         let Some(token) = metadata.token.as_deref() else {
             return Some(Ok(self.certified(metadata)));
@@ -28,6 +27,15 @@ impl LocalMember {
             (Some(caller), _) => Some(Ok(caller)),
             (None, Some(position)) if position > applied => None,
             (None, _) => Some(Err(Refusal::InvalidAuthToken)),
+        }
+    }
+
+    /// With `--require-auth`, authentication is off only at a standby whose source has none. It then serves only the
+    /// certificate of root, the one user that its promotion creates.
+    fn without_auth(&self, metadata: &Metadata) -> Result<Caller, Refusal> {
+        match self.config.requires_auth && metadata.common_name.as_deref() != Some(ROOT) {
+            true => Err(Refusal::PermissionDenied),
+            false => Ok(Caller::AuthDisabled),
         }
     }
 
@@ -77,23 +85,6 @@ impl LocalMember {
         self.deleted_users.wait(credential, is_missing)
     }
 
-    /// Waits until this member has been current at least once since it started.
-    ///
-    /// A restarted member serves at once, but its users and roles may be out of date, or
-    /// authentication may still have been off. Permissions granted from such data must not last, as
-    /// those of a watch would, and must not affect other members. etcd serves no client before this
-    /// point.
-    ///
-    /// # Errors
-    /// The errors of a read barrier.
-    pub(crate) async fn once_current(&self) -> Result<(), Refusal> {
-        if !self.was_current.load(Ordering::Acquire) {
-            self.consensus.read_barrier().await?;
-            self.was_current.store(true, Ordering::Release);
-        }
-        Ok(())
-    }
-
     /// Identifies the caller of a method that every logged-in user may call.
     ///
     /// # Errors
@@ -112,18 +103,5 @@ impl LocalMember {
         let caller = self.caller(metadata).await?;
         caller.permit(&self.reader, |auth, caller| auth.permit_admin(caller.user))?;
         Ok(caller)
-    }
-
-    /// Like [`LocalMember::require_root`], for methods that affect other members and whose permissions
-    /// are not checked again later.
-    ///
-    /// # Errors
-    /// Those of [`LocalMember::once_current`] and [`LocalMember::require_root`].
-    pub(crate) async fn require_root_for_all(
-        &self,
-        metadata: &Metadata,
-    ) -> Result<Caller, Refusal> {
-        self.once_current().await?;
-        self.require_root(metadata).await
     }
 }

@@ -3,6 +3,7 @@
 
 mod algorithm;
 mod caller;
+pub(crate) mod confirmation;
 mod credential;
 mod deleted_users;
 mod identify;
@@ -11,6 +12,7 @@ mod keys;
 mod password;
 mod peer_port;
 pub(crate) mod required;
+mod revocation;
 mod simple;
 mod tokens;
 
@@ -23,5 +25,9 @@ pub use keys::KeyError;
 pub use password::{DEFAULT_BCRYPT_COST, MAX_BCRYPT_COST, MIN_BCRYPT_COST};
 pub(crate) use password::{PasswordError, Passwords};
 pub(crate) use peer_port::PeerPort;
+pub(crate) use revocation::RevocationTracker;
 pub use tokens::TokenKind;
 pub(crate) use tokens::{NoToken, Tokens};
+
+/// The user and the role that authentication needs.
+const ROOT: &str = "root";

@@ -1,4 +1,5 @@
-//! `--require-auth`: turns authentication on before the member serves its first client.
+//! `--require-auth`: turns authentication on before the member serves its first client, and again after a promotion or
+//! any other event that leaves it off.
 //!
 //! It proposes the records that an operator's commands would. Several members may do so at once, and a start may end
 //! between two records, so each of them may have been applied already.
@@ -11,23 +12,21 @@ use keystead_proto::internal::{RecordKind, Role};
 use keystead_state::Refusal;
 use prost::Message;
 
+use super::ROOT;
 use crate::member::local_member::LocalMember;
 
-/// The user and the role that authentication needs.
-const ROOT: &str = "root";
+/// Whether the member must turn authentication on. A standby cannot: it keeps the users of its source.
+pub(super) fn is_due(member: &LocalMember) -> bool {
+    member.config.requires_auth && !member.reader.auth_enabled() && member.role() == Role::Primary
+}
 
-/// Returns once authentication is on, if the member requires it. A standby keeps the users of its source.
+/// Returns once authentication is on, if that is due.
 ///
 /// # Errors
 /// The cluster refuses the change for a reason that does not pass.
 pub(crate) async fn turn_on(member: &LocalMember) -> Result<(), Refusal> {
-    let is_due = || {
-        member.config.requires_auth
-            && !member.reader.auth_enabled()
-            && member.role() == Role::Primary
-    };
     for (kind, payload) in steps().iter().cycle() {
-        if !is_due() {
+        if !is_due(member) {
             break;
         }
         match member.propose(*kind, payload.clone().into()).await {
@@ -44,7 +43,7 @@ pub(crate) async fn turn_on(member: &LocalMember) -> Result<(), Refusal> {
             ) => {
                 tracing::warn!("no leader yet; authentication must be on before clients are served")
             }
-            Err(refusal) if is_due() => return Err(refusal),
+            Err(refusal) if is_due(member) => return Err(refusal),
             // Another member was faster.
             Err(_) => {}
         }

@@ -4,10 +4,12 @@ use std::env;
 
 use http::request::Parts;
 use http::{HeaderValue, Response, header};
+use keystead_tls::{REDACTED, redact};
 use serde::Serialize;
 use serde_json::json;
 
 use super::{Answer, refuse_other_than_get};
+use crate::config::is_secret_flag;
 use crate::member::local_member::LocalMember;
 use crate::metrics;
 use crate::service::STORAGE_VERSION;
@@ -49,9 +51,7 @@ pub(super) fn variables(member: &LocalMember, head: &Parts) -> Answer {
         _ => "StateFollower",
     };
     let variables = json!({
-        "cmdline": env::args_os()
-            .map(|argument| argument.to_string_lossy().into_owned())
-            .collect::<Vec<_>>(),
+        "cmdline": without_secrets(env::args_os().map(|it| it.to_string_lossy().into_owned())),
         "file_descriptor_limit": keystead_platform::open_file_limit(),
         "raft.status": {
             "id": format!("{:x}", member.headers.member_id()),
@@ -63,6 +63,27 @@ pub(super) fn variables(member: &LocalMember, head: &Parts) -> Answer {
         },
     });
     document(head, "application/json; charset=utf-8", &variables)
+}
+
+/// Hides the values of the flags that may hold a password or a token, because `/debug/vars` needs no login.
+fn without_secrets(arguments: impl Iterator<Item = String>) -> Vec<String> {
+    let mut is_secret_next = false;
+    let hide = |argument: String| {
+        let is_secret = std::mem::take(&mut is_secret_next);
+        let (flag, value) = argument
+            .split_once('=')
+            .map_or((&*argument, None), |(flag, value)| (flag, Some(value)));
+        let takes_secret = flag.starts_with('-') && is_secret_flag(flag);
+        match value {
+            _ if is_secret => REDACTED.to_owned(),
+            Some(_) if takes_secret => format!("{flag}={REDACTED}"),
+            _ => {
+                is_secret_next = takes_secret;
+                redact(&argument)
+            }
+        }
+    };
+    arguments.map(hide).collect()
 }
 
 fn document(head: &Parts, kind: &'static str, content: &impl Serialize) -> Answer {

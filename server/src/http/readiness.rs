@@ -147,6 +147,8 @@ impl Check {
                 member
                     .require_role(Needs::Data)
                     .map_err(|refusal| refusal.to_string())?;
+                let confirmed = member.auth_confirmed(member.config.consensus.election_timeout);
+                confirmed.await.map_err(|refusal| text(refusal.into()))?;
                 read(member, true).await.map_err(text)
             }
             Self::LinearizableRead => {

@@ -17,7 +17,10 @@ pub(super) fn answer(member: &LocalMember, head: &Parts) -> Option<Answer> {
 }
 
 fn context(member: &LocalMember) -> Context {
-    let hosts = match member.reader.auth_enabled() {
+    let hosts = match member.reader.auth_enabled()
+        || member.config.requires_auth
+        || !member.is_auth_confirmed()
+    {
         true => Hosts::Hidden,
         false => Hosts::Named,
     };

@@ -10,11 +10,12 @@ use keystead_proto::internal::Role;
 use keystead_raft::{Observer, ResponseFuture};
 use keystead_state::{AlarmChange, Applied, AuthChange, Reader, RoleState};
 use keystead_storage::wal::EntryId;
+use keystead_tls::Revocations;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::header::Headers;
-use crate::auth::{DeletedUsers, PeerPort, Tokens};
+use crate::auth::{DeletedUsers, PeerPort, RevocationTracker, Tokens};
 use crate::cluster::change_queue::ChangeQueue;
 use crate::cluster::leader_request;
 use crate::lease::Lessor;
@@ -27,6 +28,11 @@ pub(crate) struct ApplyObserver {
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) deleted_users: DeletedUsers,
     pub(crate) peer_port: PeerPort,
+    pub(crate) revocations: Revocations,
+    /// None until the stored state is open.
+    pub(crate) revocation_tracker: Mutex<Option<RevocationTracker>>,
+    /// Wakes the calls and the task that wait for authentication to be on or off.
+    pub(crate) auth_events: watch::Sender<()>,
     pub(crate) changes: ChangeQueue,
     pub(crate) publisher: Publisher,
     pub(crate) removed: watch::Sender<bool>,
@@ -51,6 +57,12 @@ impl ApplyObserver {
         }
     }
 
+    fn follow_revocations(&self) {
+        if let Some(tracker) = &mut *self.revocation_tracker.lock() {
+            tracker.update();
+        }
+    }
+
     fn follow_role(&self) {
         let reader = self.reader.lock();
         let Some(state) = reader.as_ref().map(Reader::role_state) else {
@@ -70,7 +82,13 @@ impl ApplyObserver {
 }
 
 impl Observer for ApplyObserver {
+    fn opened(&self, reader: &Reader) {
+        let tracker = RevocationTracker::new(reader.clone(), self.revocations.clone());
+        *self.revocation_tracker.lock() = Some(tracker);
+    }
+
     fn applied(&self, _: EntryId, applied: &Applied) {
+        self.follow_revocations();
         self.lessor.applied(&applied.lease_changes);
         for change in &applied.auth_changes {
             self.tokens.follow(change);
@@ -85,12 +103,16 @@ impl Observer for ApplyObserver {
         if applied.role_changed {
             self.follow_role();
         }
+        if applied.role_changed || !applied.auth_changes.is_empty() {
+            self.auth_events.send_replace(());
+        }
         let sealed = &applied.sealed;
         self.publisher.publish(&sealed.rows, sealed.payload_bytes);
         applied.alarm_changes.iter().for_each(log_alarm);
     }
 
     fn restored(&self, reader: &Reader) {
+        self.follow_revocations();
         self.lessor.replace(reader.leases());
         self.tokens.forget();
         self.deleted_users.replaced();
@@ -98,6 +120,7 @@ impl Observer for ApplyObserver {
             self.peer_port.authentication_is_on();
         }
         self.follow_role();
+        self.auth_events.send_replace(());
         self.publisher.report_gap();
     }
 

@@ -13,6 +13,7 @@ use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, RangeRequest, Respon
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
 use keystead_state::{Outcome, RangeAnswer, Reader, Refusal, range};
+use keystead_tls::Revocations;
 use keystead_traces::Traces;
 use prost::Message;
 use tokio::sync::watch;
@@ -71,6 +72,10 @@ pub struct LocalMember {
     pub(crate) certificates: Certificates,
     /// Whether the member has caught up with the cluster at least once since it started.
     pub(crate) was_current: AtomicBool,
+    /// Notified when `was_current`, the cluster's role or whether authentication is on may have changed.
+    pub(crate) auth_events: watch::Sender<()>,
+    /// The certificates that the cluster has revoked.
+    pub(crate) revocations: Revocations,
     /// Whether the member has a replicator and may still be without data.
     pub(crate) awaits_source: AtomicBool,
     /// Notified when open calls must end because of the cluster's role.

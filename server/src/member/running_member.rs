@@ -13,7 +13,7 @@ use keystead_bootstrap::{Bootstrap, BootstrapError, DiscoveryError, identify};
 use keystead_raft::{self as raft, Consensus, PeerTls};
 use keystead_state::{Limits, Refusal};
 use keystead_storage::data_dir::{DataDir, DataDirError};
-use keystead_tls::{Acceptor, Connector, Handshakes};
+use keystead_tls::{Acceptor, Connector, Handshakes, Revocations};
 use keystead_traces::Export;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
@@ -35,7 +35,7 @@ use crate::cluster::member_attributes;
 use crate::cluster::member_attributes::OtherMembersData;
 use crate::cluster::member_changes;
 use crate::config::{Config, Encryption, Listen, ListenAddress};
-use crate::lease::{self, BootClock, Checkpoints, Lessor, Revocations, RunningClock};
+use crate::lease::{self, BootClock, Checkpoints, Lessor, RunningClock};
 use crate::metrics::Metrics;
 use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
 use crate::service::{Services, rpcs};
@@ -151,8 +151,9 @@ impl RunningMember {
             let made = certificate.ensure();
             made.map_err(|error| StartError::Tls("the generated certificate", error))?;
         }
-        let client_tls = client_handshakes(&config)?;
-        let peer_tls = peer_tls(&config)?;
+        let revocations = Revocations::default();
+        let client_tls = client_handshakes(&config, &revocations)?;
+        let peer_tls = peer_tls(&config, &revocations)?;
         let certificates = Certificates::new(
             client_tls.as_ref(),
             peer_tls.as_ref(),
@@ -202,6 +203,9 @@ impl RunningMember {
             tokens: tokens.clone(),
             deleted_users: DeletedUsers::new(),
             peer_port: PeerPort::of(&config),
+            revocations: revocations.clone(),
+            revocation_tracker: Mutex::new(None),
+            auth_events: watch::Sender::default(),
             headers: headers.clone(),
             lessor: lessor.clone(),
             changes,
@@ -249,7 +253,9 @@ impl RunningMember {
             shared_events: SharedEvents::new(budget.events.clone()),
             budget,
             consensus: consensus.clone(),
-            was_current: AtomicBool::new(false),
+            was_current: AtomicBool::new(consensus.try_read_barrier() == Some(Ok(()))),
+            auth_events: observer.auth_events.clone(),
+            revocations,
             hash_turns: Turns::for_hashes(),
             snapshot_turns: Turns::for_snapshots(),
             stopping,
@@ -381,9 +387,10 @@ fn start_background(
 ) -> io::Result<JoinHandle<()>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let mut stopping = member.stopping.clone();
-    let revocations = Revocations::new(member.consensus.clone());
+    let revocations = lease::Revocations::new(member.consensus.clone());
     let checkpoints = Checkpoints::new(member.consensus.clone());
     let tasks = [
+        auth::confirmation::run(member.clone()).boxed(),
         lease_clock.tick().boxed(),
         lease::reap(lessor.clone(), revocations).boxed(),
         lease::checkpoint(lessor, checkpoints).boxed(),
@@ -429,6 +436,7 @@ fn start_shards(
         keepalive: config.keepalive,
         drain: DRAIN,
         budget: member.budget.clone(),
+        revocations: member.revocations.clone(),
     };
     let stopping = member.stopping.clone();
     StartShards {
@@ -448,7 +456,10 @@ fn start_shards(
 
 /// Reads the certificates for clients and starts the threads for TLS handshakes. As in etcd, the certificates are not
 /// read if no port uses them.
-fn client_handshakes(config: &Config) -> Result<Option<Handshakes>, StartError> {
+fn client_handshakes(
+    config: &Config,
+    revocations: &Revocations,
+) -> Result<Option<Handshakes>, StartError> {
     let ports = [
         &config.listen_client,
         &config.listen_client_http,
@@ -464,14 +475,14 @@ fn client_handshakes(config: &Config) -> Result<Option<Handshakes>, StartError> 
     let acceptor = Acceptor::new(settings, &CLIENT_PROTOCOLS);
     let acceptor = acceptor.map_err(|error| StartError::Tls("clients", error))?;
     Ok(Some(Handshakes::start(
-        acceptor,
+        acceptor.rejecting(revocations.clone()),
         "tls-client",
         shard_count(config),
     )?))
 }
 
 /// Reads the certificates for members. One thread is enough for their few handshakes.
-fn peer_tls(config: &Config) -> Result<Option<PeerTls>, StartError> {
+fn peer_tls(config: &Config, revocations: &Revocations) -> Result<Option<PeerTls>, StartError> {
     let Some(settings) = config.peer_tls.clone() else {
         return Ok(None);
     };
@@ -481,6 +492,7 @@ fn peer_tls(config: &Config) -> Result<Option<PeerTls>, StartError> {
     Ok(Some(PeerTls {
         connector: Arc::new(connector),
         handshakes: Arc::new(Handshakes::start(acceptor, "tls-peer", 1)?),
+        revocations: revocations.clone(),
         local_ip: config.peer_local_ip,
     }))
 }

@@ -1,9 +1,13 @@
-//! When the member's certificates and authorities begin and end.
+//! When the member's certificates and authorities begin and end, and how many revocations it enforces.
 
 use keystead_metrics::Families;
-use keystead_tls::Validity;
+use keystead_tls::{Revocations, Validity};
 
-pub(super) fn collect(certificates: &[Validity], families: &mut Families) {
+pub(super) fn collect(
+    certificates: &[Validity],
+    revocations: &Revocations,
+    families: &mut Families,
+) {
     let series = |time_secs: fn(&Validity) -> i64| {
         certificates.iter().map(move |it| {
             let labels = [
@@ -22,5 +26,10 @@ pub(super) fn collect(certificates: &[Validity], families: &mut Families) {
         "keystead_certificate_start_timestamp_seconds",
         "When a certificate or an authority that this member uses began to be valid.",
         series(|it| it.start_secs),
+    );
+    families.gauge(
+        "keystead_certificate_revocations",
+        "The revocations of `keystead cert` that this member enforces.",
+        revocations.count() as f64,
     );
 }

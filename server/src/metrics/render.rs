@@ -23,7 +23,11 @@ pub fn render(member: &LocalMember) -> String {
     store::collect(member, &calls, &mut families);
     lease::collect(member.metrics.lessor.metrics(), &mut families);
     network::collect(member, &mut families);
-    certificates::collect(&member.certificates.in_use(), &mut families);
+    certificates::collect(
+        &member.certificates.in_use(),
+        &member.revocations,
+        &mut families,
+    );
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
     memory::collect(&member.budget, &mut families);

@@ -3,7 +3,7 @@
 //! handler, and then writes everything in one go, so that one write carries many answers.
 //!
 //! A connection ends when the client closes it or stops answering pings, when an operator
-//! disconnects it, or some time after the member begins to stop.
+//! disconnects it or revokes its certificate, or some time after the member begins to stop.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -76,6 +76,7 @@ pub(super) async fn serve(
     let mut client = Client {
         address: accepted.socket.remote_address(),
         common_name: None,
+        holder: None,
         encrypted: accepted.session.is_some(),
         is_gateway: false,
     };
@@ -84,6 +85,7 @@ pub(super) async fn serve(
         (None, Socket::Unix(socket)) => Box::new(UnixStream::from_std(socket)?),
         (Some(session), socket) => {
             client.common_name.clone_from(&session.client().common_name);
+            client.holder.clone_from(&session.client().holder);
             Box::new(session.attach(socket).await?)
         }
     };
@@ -93,9 +95,16 @@ pub(super) async fn serve(
         limits.budget.clone(),
     ));
     let meter = handler.connected(client.address);
+    let (remote, revoked) = (
+        client.address,
+        limits.revocations.revoked(client.holder.clone()),
+    );
     tokio::select! {
-        () = detect_and_serve(socket, traffic, client, meter.clone(), limits, handler, stopping) => {}
+        // No request is read after the revocation.
+        biased;
+        () = revoked => rejection::connection(remote, &"the client's certificate was revoked"),
         () = meter.disconnected() => {}
+        () = detect_and_serve(socket, traffic, client, meter.clone(), limits, handler, stopping) => {}
     }
     Ok(())
 }
@@ -120,9 +129,16 @@ async fn detect_and_serve(
         Ok(Err(_)) => return,
         Err(_) => return rejection::connection(remote, &NO_HANDSHAKE),
     };
+    // As in etcd, the common name in a client's certificate does not identify a user at the gateway.
+    let caller = Client {
+        address: remote,
+        holder: client.holder.clone(),
+        is_gateway: true,
+        ..Client::default()
+    };
     let services = || {
         loopback(
-            remote,
+            caller.clone(),
             meter.clone(),
             limits.clone(),
             handler.clone(),
@@ -182,7 +198,7 @@ async fn detect_and_serve(
 
 /// The connection through which the gateway calls the services for one client.
 fn loopback(
-    address: Option<SocketAddr>,
+    client: Client,
     meter: Rc<ClientMeter>,
     limits: Rc<ConnectionLimits>,
     handler: Rc<impl Handler>,
@@ -190,15 +206,9 @@ fn loopback(
 ) -> Rc<Loopback> {
     Rc::new(Loopback::new(limits.clone(), move |socket| {
         let (limits, handler, stopping) = (limits.clone(), handler.clone(), stopping.clone());
-        // As in etcd, the common name in a client's certificate does not identify a user here.
-        let client = Client {
-            address,
-            is_gateway: true,
-            ..Client::default()
-        };
         spawn_local(serve_http2(
             socket,
-            client,
+            client.clone(),
             meter.clone(),
             None,
             limits,
@@ -453,6 +463,7 @@ impl<H: Handler> Served<H> {
             match call {
                 Ok(mut call) => {
                     call.metadata.address = self.client.address;
+                    call.metadata.holder.clone_from(&self.client.holder);
                     if !call.metadata.through_gateway {
                         call.metadata
                             .common_name

@@ -36,6 +36,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use http::Response;
+use keystead_tls::Revocations;
 
 pub(crate) use backlog::Backlog;
 pub use call::{Call, Responder};
@@ -98,4 +99,6 @@ pub struct ConnectionLimits {
     pub drain: Duration,
     /// The memory that all connections share.
     pub budget: Budget,
+    /// A connection is closed when its certificate is revoked.
+    pub revocations: Revocations,
 }

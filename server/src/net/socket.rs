@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use keystead_tls::Holder;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// All kinds have this one type, so that h2 and hyper are compiled once.
@@ -19,6 +20,8 @@ pub struct Client {
     pub address: Option<SocketAddr>,
     /// From the verified certificate of the client.
     pub common_name: Option<Arc<str>>,
+    /// The holder of that certificate, if the cluster can revoke it.
+    pub holder: Option<Arc<Holder>>,
     /// Whether the connection uses TLS.
     pub encrypted: bool,
     /// Whether it is the member's own gateway, which has taken the memory for its requests already.

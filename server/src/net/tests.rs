@@ -133,6 +133,7 @@ impl Port {
             keepalive,
             drain,
             budget,
+            revocations: keystead_tls::Revocations::default(),
         };
         let shards = StartShards {
             count: 1,

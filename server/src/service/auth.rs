@@ -178,8 +178,10 @@ impl Auth {
         metadata: &Metadata,
         request: AuthUserDeleteRequest,
     ) -> Result<AuthUserDeleteResponse, GrpcStatus> {
+        let caller = self.member.caller(metadata).await?;
+        self.member.revoke_user(&caller, &request.name).await?;
         let header = self
-            .change(metadata, RecordKind::UserDelete, &request)
+            .propose(metadata, &caller, RecordKind::UserDelete, &request)
             .await?;
         Ok(AuthUserDeleteResponse { header })
     }
@@ -190,6 +192,11 @@ impl Auth {
         mut request: AuthUserChangePasswordRequest,
     ) -> Result<AuthUserChangePasswordResponse, GrpcStatus> {
         let caller = self.member.require_root(metadata).await?;
+        // etcd reports success for a user without a password, and drops the new one.
+        self.member.primary_read_barrier().await?;
+        if self.member.reader.auth().is_without_password(&request.name) {
+            return Err(GrpcStatus::PASSWORDLESS_USER);
+        }
         let password = std::mem::take(&mut request.password);
         if !password.is_empty() {
             request.hashed_password = self.hash(password).await?;

@@ -10,6 +10,7 @@ use keystead_proto::etcdserverpb::{
     MemberUpdateRequest, MemberUpdateResponse, ResponseHeader,
 };
 use keystead_raft::MemberChange;
+use keystead_state::Refusal;
 
 use super::audit;
 use crate::cluster::member_changes;
@@ -51,7 +52,7 @@ impl Cluster {
         request: MemberAddRequest,
     ) -> Result<MemberAddResponse, GrpcStatus> {
         let peer_urls = peer_urls::checked(&request.peer_urls)?;
-        self.require_root(metadata).await?;
+        self.local.require_root(metadata).await?;
         let added = Member {
             id: added_member_id(&peer_urls, unix_secs()),
             peer_urls,
@@ -73,10 +74,16 @@ impl Cluster {
         metadata: &Metadata,
         request: MemberRemoveRequest,
     ) -> Result<MemberRemoveResponse, GrpcStatus> {
-        self.require_root(metadata).await?;
+        let caller = self.local.require_root(metadata).await?;
+        let revocation = self.local.revoke_on_removal(&caller, request.id).await?;
         let removal = MemberChange::Remove(request.id);
-        let members = self.change(metadata, removal).await?;
-        let header = self.header();
+        let removed = self.change(metadata, removal).await;
+        if let (Err(status), Some(revocation)) = (&removed, &revocation)
+            && is_refused_removal(status)
+        {
+            self.local.withdraw(&caller, revocation).await;
+        }
+        let (header, members) = (self.header(), removed?);
         Ok(MemberRemoveResponse { header, members })
     }
 
@@ -85,7 +92,7 @@ impl Cluster {
         metadata: &Metadata,
         request: MemberUpdateRequest,
     ) -> Result<MemberUpdateResponse, GrpcStatus> {
-        self.require_root(metadata).await?;
+        self.local.require_root(metadata).await?;
         let update = MemberChange::Update {
             id: request.id,
             peer_urls: peer_urls::checked(&request.peer_urls)?,
@@ -100,7 +107,7 @@ impl Cluster {
         metadata: &Metadata,
         request: MemberPromoteRequest,
     ) -> Result<MemberPromoteResponse, GrpcStatus> {
-        self.require_root(metadata).await?;
+        self.local.require_root(metadata).await?;
         let promotion = MemberChange::Promote(request.id);
         let members = self.change(metadata, promotion).await?;
         let header = self.header();
@@ -110,11 +117,6 @@ impl Cluster {
     /// Like etcd, the Cluster service answers with revision 0.
     fn header(&self) -> Option<ResponseHeader> {
         Some(self.local.headers.at(0))
-    }
-
-    async fn require_root(&self, metadata: &Metadata) -> Result<(), GrpcStatus> {
-        self.local.require_root_for_all(metadata).await?;
-        Ok(())
     }
 
     async fn change(
@@ -127,6 +129,12 @@ impl Cluster {
         audited.end(&outcome);
         outcome
     }
+}
+
+/// Whether the leader has refused a removal to protect the quorum. After other errors the member may be gone.
+fn is_refused_removal(status: &GrpcStatus) -> bool {
+    let refusals = [Refusal::Unhealthy, Refusal::NotEnoughStarted].map(GrpcStatus::from);
+    refusals.iter().any(|it| it.message == status.message)
 }
 
 /// The current time. It gives members that are added with the same URLs at different times

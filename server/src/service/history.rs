@@ -64,7 +64,7 @@ impl History {
         metadata: &Metadata,
         request: EnableRequest,
     ) -> Result<EnableResponse, GrpcStatus> {
-        self.member.require_root_for_all(metadata).await?;
+        self.member.require_root(metadata).await?;
         if self.member.reader.format() < Format::AUTHORS {
             let record = own_record(RecordKind::RecordAuthors, &request);
             self.member.consensus.propose_one(record).await?;

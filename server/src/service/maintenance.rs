@@ -78,7 +78,7 @@ impl Maintenance {
             }
             // An action that this version does not know may be a change in a newer one.
             Ok(AlarmAction::Activate | AlarmAction::Deactivate) | Err(_) => {
-                let caller = self.member.require_root_for_all(metadata).await?;
+                let caller = self.member.require_root(metadata).await?;
                 self.change_alarm(&caller, &request).await
             }
         }
@@ -138,7 +138,7 @@ impl Maintenance {
         metadata: &Metadata,
         request: MoveLeaderRequest,
     ) -> Result<MoveLeaderResponse, GrpcStatus> {
-        self.member.require_root_for_all(metadata).await?;
+        self.member.require_root(metadata).await?;
         let consensus = &self.member.consensus;
         consensus.move_leader(request.target_id).await?;
         Ok(MoveLeaderResponse::default())

@@ -33,7 +33,7 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -42,6 +42,7 @@ use bytes::Bytes;
 use http::Response;
 use keystead_state::Refusal;
 use prost::Message;
+use tokio::time::Instant;
 
 use crate::auth::Caller;
 use crate::error::{Code, GrpcStatus};
@@ -160,6 +161,10 @@ impl Handler for Services {
             let text = routes::describe_unknown(call.path());
             return call.refuse(&GrpcStatus::new(Code::Unimplemented, text));
         };
+        if !route.while_unconfirmed && !self.member.is_auth_confirmed() {
+            spawn_local(self.clone().handle_once_confirmed(call));
+            return;
+        }
         let Some(urgency) = self.admission.must_wait(route, &mut call) else {
             return (route.serve)(self, call);
         };
@@ -178,6 +183,26 @@ impl Handler for Services {
 }
 
 impl Services {
+    /// Holds a call until the member has confirmed its users and roles, and then checks it from the beginning.
+    async fn handle_once_confirmed(self: Rc<Self>, mut call: Call) {
+        let (arrived, limit) = (Instant::now(), self.member.call_timeout(&call.metadata));
+        let confirmed = tokio::select! {
+            confirmed = self.member.auth_confirmed(limit) => confirmed,
+            _ = poll_fn(|cx| call.poll_closed(cx)) => return call.refuse(&GrpcStatus::cancelled()),
+        };
+        if let Err(refusal) = confirmed {
+            return call.refuse(&refusal.into());
+        }
+        // The member may have learned of a revocation just now, and not have closed the connection yet.
+        let holder = call.metadata.holder.as_deref();
+        if holder.is_some_and(|it| self.member.revocations.is_revoked(it)) {
+            return call.refuse(&Refusal::PermissionDenied.into());
+        }
+        let timeout = &mut call.metadata.timeout;
+        *timeout = timeout.map(|it| it.saturating_sub(arrived.elapsed()));
+        self.handle(call);
+    }
+
     /// Checks the rules that apply to all calls, in etcd's order.
     fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), GrpcStatus> {
         if self.member.consensus.is_learner() && !route.is_some_and(|route| route.on_learners) {

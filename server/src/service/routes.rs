@@ -23,6 +23,9 @@ pub(super) struct Route {
     pub(super) urgency: Option<Urgency>,
     /// Whether a learner serves the method, as in etcd.
     pub(super) on_learners: bool,
+    /// Whether a member serves the method before it has confirmed its users and roles. Such a method shows no data and
+    /// changes nothing; operators need it to diagnose a cluster without a quorum.
+    pub(super) while_unconfirmed: bool,
     /// Decides in which roles the cluster serves the method. Some requests of the method may need more.
     pub(super) needs: Needs,
 }
@@ -66,14 +69,14 @@ static ROUTES: &[Route] = &[
     unary("/etcdserverpb.Cluster/MemberUpdate", |s, call| serve(call, &s.cluster, Cluster::member_update))
         .gateway(&["cluster/member/update"]).any_role(),
     unary("/etcdserverpb.Cluster/MemberList", |s, call| serve(call, &s.cluster, Cluster::member_list))
-        .gateway(&["cluster/member/list"]).any_role(),
+        .gateway(&["cluster/member/list"]).any_role().while_unconfirmed(),
     unary("/etcdserverpb.Cluster/MemberPromote", |s, call| serve(call, &s.cluster, Cluster::member_promote))
         .gateway(&["cluster/member/promote"]).any_role(),
 
     unary("/etcdserverpb.Maintenance/Alarm", |s, call| serve(call, &s.maintenance, Maintenance::alarm))
         .gateway(&["maintenance/alarm"]).proposes(Normal).any_role(),
     unary("/etcdserverpb.Maintenance/Status", |s, call| serve(call, &s.maintenance, Maintenance::status))
-        .gateway(&["maintenance/status"]).on_learners().any_role(),
+        .gateway(&["maintenance/status"]).on_learners().any_role().while_unconfirmed(),
     unary("/etcdserverpb.Maintenance/Defragment", |s, call| serve(call, &s.maintenance, Maintenance::defragment))
         .gateway(&["maintenance/defragment"]).any_role(),
     unary("/etcdserverpb.Maintenance/Hash", |s, call| serve(call, &s.maintenance, Maintenance::hash))
@@ -150,7 +153,7 @@ static ROUTES: &[Route] = &[
     server_stream("/keystead.replication.Replication/Changes", |s, call| replication::changes::serve(&s.member, call))
         .any_role(),
     unary("/keystead.replication.Replication/Status", |s, call| serve(call, &s.replication, Replication::status))
-        .on_learners().any_role(),
+        .on_learners().any_role().while_unconfirmed(),
     unary("/keystead.replication.Replication/Demote", |s, call| serve(call, &s.replication, Replication::demote))
         .any_role(),
     unary("/keystead.replication.Replication/Promote", |s, call| serve(call, &s.replication, Replication::promote))
@@ -169,8 +172,8 @@ static ROUTES: &[Route] = &[
     unary("/keystead.top.Top/Disconnect", |s, call| s.top.disconnect(call))
         .gateway(&["keystead/top/disconnect"]).on_learners().any_role(),
 
-    unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).any_role(),
-    server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).any_role(),
+    unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).any_role().while_unconfirmed(),
+    server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).any_role().while_unconfirmed(),
 ];
 
 /// Returns the route for the path of a call.
@@ -223,6 +226,7 @@ impl Route {
             serve,
             urgency: None,
             on_learners: false,
+            while_unconfirmed: false,
             needs: Needs::Primary,
         }
     }
@@ -244,6 +248,11 @@ impl Route {
 
     const fn on_learners(mut self) -> Self {
         self.on_learners = true;
+        self
+    }
+
+    const fn while_unconfirmed(mut self) -> Self {
+        self.while_unconfirmed = true;
         self
     }
 

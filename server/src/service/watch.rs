@@ -178,7 +178,6 @@ impl Session {
         if request.start_revision < 0 {
             return Ok(());
         }
-        self.member.once_current().await?;
         let caller = self.member.caller(&self.metadata).await?;
         let key: &[u8] = match &request.key[..] {
             b"" => b"\0",

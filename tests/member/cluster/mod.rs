@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::{
     MemberAddRequest, MemberListRequest, MemberRemoveRequest, PutRequest, RangeRequest,
+    StatusRequest,
 };
-use keystead_tests::{Cluster, Kind, Unary, oracle};
+use keystead_tests::{Cluster, Kind, Unary, eventually, oracle};
 use tokio::time::sleep;
 
 /// How long a cluster may be without a leader on a busy machine.
@@ -195,8 +196,6 @@ async fn members_start_in_any_order_and_a_minority_answers_serializable_reads() 
     for member in 0..2 {
         cluster.member(member).kill();
     }
-    cluster.member(2).kill();
-    cluster.member(2).launch();
     let serializable = RangeRequest {
         key: "by-two".into(),
         serializable: true,
@@ -216,6 +215,17 @@ async fn members_start_in_any_order_and_a_minority_answers_serializable_reads() 
     // The text goes on if the member remembers a connection to another one.
     let text = refused.message();
     assert!(text.starts_with("etcdserver: request timed out"), "{text}");
+
+    // After a restart it cannot know whether authentication was enabled meanwhile.
+    cluster.member(2).kill();
+    cluster.member(2).launch();
+    let has_started = async || StatusRequest {}.send(cluster.channel(2)).await.ok();
+    eventually("the member's status", has_started).await;
+    let refused = serializable.send(cluster.channel(2)).await;
+    assert_eq!(
+        refused.expect_err("it has reached no quorum").message(),
+        "etcdserver: no leader"
+    );
     cluster.member(0).restart().await;
     write(&cluster, 2, "together").await;
 }

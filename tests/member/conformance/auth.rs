@@ -104,7 +104,6 @@ async fn users_and_roles_can_be_added_changed_and_deleted() {
         s.call(user_delete("most")).await.ok();
         s.call(change_password("bob", "x")).await.ok();
         s.call(change_password("alice", "")).await.ok();
-        s.call(change_password("carol", "x")).await.ok();
         s.call(AuthStatusRequest {}).await.ok();
     })
     .await;

@@ -339,12 +339,8 @@ async fn a_member_that_missed_enabling_authentication_refuses_watches_without_a_
     cluster.member(away).launch();
 
     let channel = cluster.channel(away);
-    let serializable = RangeRequest {
-        serializable: true,
-        ..get("k")
-    };
     let begin = Instant::now();
-    while let Err(status) = serializable.clone().send(channel.clone()).await {
+    while let Err(status) = (StatusRequest {}).send(channel.clone()).await {
         assert!(begin.elapsed() < TIMEOUT, "{status}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

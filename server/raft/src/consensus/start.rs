@@ -66,6 +66,7 @@ impl Consensus {
             stored_state,
             install_marker,
         } = open::open(&config, log).await?;
+        observer.opened(&reader);
         if config.initial_corrupt_check {
             initial::check(&config, &reader)?;
         }

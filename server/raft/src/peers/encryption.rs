@@ -1,9 +1,11 @@
 //! TLS between members, with the crate `keystead-tls`. The other files in this folder only see a [`Socket`].
 
 use std::io;
+use std::sync::Arc;
 
 use keystead_tls::Socket as Unpolled;
 
+use super::revocable::{self, Revocable};
 use super::socket::Socket;
 use crate::config::PeerTls;
 
@@ -19,7 +21,12 @@ pub(crate) async fn connect(
             "there is no certificate for connections to members: give --peer-cert-file and --peer-key-file",
         ));
     };
-    Ok(Box::new(tls.connector.connect(host, socket).await?))
+    let stream = tls.connector.connect(host, socket).await?;
+    let holder = stream.holder().map(Arc::new);
+    match holder.as_ref().filter(|it| tls.revocations.is_revoked(it)) {
+        Some(revoked) => Err(io::Error::other(revocable::refusal(revoked))),
+        None => Ok(Box::new(Revocable::new(stream, holder, &tls.revocations))),
+    }
 }
 
 /// A connection that another member opened.
@@ -33,11 +40,26 @@ pub(crate) enum Accepted {
     },
 }
 
+/// An accepted connection whose TLS handshake is complete.
+pub(crate) struct Opened {
+    pub(crate) socket: Box<dyn Socket>,
+    /// Why the caller must be refused. A revoked certificate passes the TLS handshake, because a removed member has one
+    /// and must learn of its removal.
+    pub(crate) refusal: Option<String>,
+}
+
+impl Opened {
+    fn plain(socket: Box<dyn Socket>) -> Self {
+        let refusal = None;
+        Self { socket, refusal }
+    }
+}
+
 impl Accepted {
     /// Completes the TLS handshake, if there is one. Logs a failed handshake with etcd's message.
-    pub(crate) async fn open(self, tls: Option<&PeerTls>) -> io::Result<Box<dyn Socket>> {
+    pub(crate) async fn open(self, tls: Option<&PeerTls>) -> io::Result<Opened> {
         let (socket, may_be_plain) = match self {
-            Self::Plain(socket) => return Ok(socket),
+            Self::Plain(socket) => return Ok(Opened::plain(socket)),
             Self::Encrypted {
                 socket,
                 may_be_plain,
@@ -53,9 +75,16 @@ impl Accepted {
                 tracing::warn!("remote-addr" = remote, %error, "rejected connection on peer endpoint");
             }
         })?;
-        Ok(match accepted.session {
-            Some(session) => Box::new(session.attach(accepted.socket).await?),
-            None => Box::new(accepted.socket.register()?),
-        })
+        let Some(session) = accepted.session else {
+            return Ok(Opened::plain(Box::new(accepted.socket.register()?)));
+        };
+        let holder = session.client().holder.clone();
+        let revoked = holder
+            .as_deref()
+            .filter(|it| tls.revocations.is_revoked(it));
+        let refusal = revoked.map(revocable::refusal);
+        let stream = session.attach(accepted.socket).await?;
+        let socket = Box::new(Revocable::new(stream, holder, &tls.revocations));
+        Ok(Opened { socket, refusal })
     }
 }

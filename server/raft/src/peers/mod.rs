@@ -29,6 +29,7 @@ mod network;
 mod older_copy;
 mod outbox;
 mod pings;
+mod revocable;
 mod snapshot_send;
 pub(crate) mod socket;
 pub(crate) mod translate;

@@ -26,6 +26,7 @@ use tokio::time::timeout;
 use crate::disks::Disks;
 use crate::log_storage::LogReader;
 use crate::metrics::InProgress;
+use crate::peers::encryption::Accepted;
 use crate::peers::frame::FrameReader;
 use crate::peers::handshake::{OTHER_MEMBER, refusal, send, welcome};
 use crate::peers::socket::{OpenConnection, Socket};
@@ -106,11 +107,7 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
         while connections.try_join_next().is_some() {}
         match port.accept().await {
             Ok(accepted) => {
-                let shared = server.shared.clone();
-                let opening = async move {
-                    let socket = accepted.open(shared.tls.as_ref()).await?;
-                    Ok(OpenConnection::over(socket))
-                };
+                let opening = open(server.clone(), accepted);
                 connections.spawn(boxed(serve(server.clone(), opening)));
             }
             Err(error) => {
@@ -119,6 +116,25 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
             }
         }
     }
+}
+
+/// Completes the TLS handshake. A caller with a revoked certificate gets only the reason, and learns if it was removed.
+async fn open(server: Arc<PeerServer>, accepted: Accepted) -> io::Result<OpenConnection> {
+    let opened = accepted.open(server.shared.tls.as_ref()).await?;
+    let mut connection = OpenConnection::over(opened.socket);
+    let Some(refusal) = opened.refusal else {
+        return Ok(connection);
+    };
+    tracing::warn!(error = refusal, "rejected connection on peer endpoint");
+    if let Some(hello) = connection.frames.next::<Hello>().await? {
+        let refused = Welcome {
+            removed: hello.cluster_id == server.shared.me.cluster_id
+                && server.context.reader.was_removed(hello.from),
+            ..welcome(Some(refusal))
+        };
+        send(&mut connection.writer, &refused).await?;
+    }
+    Err(io::ErrorKind::PermissionDenied.into())
 }
 
 /// Dials the members that ask for it, and serves these connections like accepted ones. Never returns.

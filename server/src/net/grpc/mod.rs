@@ -14,6 +14,7 @@ use h2::Reason;
 use h2::server::SendResponse;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
+use keystead_tls::Holder;
 use prost::Message;
 
 pub(crate) use super::deframer::PREFIX_BYTES;
@@ -50,6 +51,8 @@ pub struct Metadata {
     /// The common name in the client's verified certificate. None without a certificate, and for a
     /// request [through a gateway](Self::through_gateway), because the certificate is the gateway's.
     pub common_name: Option<Arc<str>>,
+    /// The holder of the connection's certificate, if the cluster can revoke it. It identifies no user.
+    pub holder: Option<Arc<Holder>>,
     /// The client's address, also if the member's own gateway makes the call. None for a Unix socket.
     pub address: Option<SocketAddr>,
 }

@@ -63,6 +63,11 @@ impl Auth {
         self.users.contains_key(name)
     }
 
+    /// Whether a user with this name exists, and was added without a password.
+    pub fn is_without_password(&self, name: &str) -> bool {
+        self.users.get(name).is_some_and(|user| user.no_password())
+    }
+
     /// Refuses a caller without a user.
     ///
     /// # Errors
