@@ -1,14 +1,18 @@
-//! `cert`: gives users and members their folders, renews certificates and lists their ends, in a folder of `init`.
+//! `cert`: issues, renews, revokes and lists the certificates of users and members, in a folder of `init`.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Subcommand;
-use keystead_client::{Access, Client, KeyRange, Permission};
-use keystead_setup::{ClusterFolder, Host, Joining, NewUser, certificates};
+use clap::{Subcommand, ValueEnum};
+use keystead_client::{Access, KeyRange, Permission};
+use keystead_setup::{
+    ClusterFolder, Error, Host, Joining, NewUser, Renewal, Revoked, RotationStep, certificates,
+};
+use keystead_status::{Report, Role, Status};
+use serde_json::{Value, json};
 
-use crate::command_error::Result;
+use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::init::{ValidityOption, quoted, start_commands, validity};
 use crate::context::{Context, bytes};
 use crate::global_options::GlobalOptions;
@@ -19,7 +23,7 @@ use crate::terminal::report;
 /// The default time limit of a call. It leaves time to pass over the endpoints of dead members.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Adds users and members to a cluster of `keystead init`, and renews its certificates
+/// Adds users and members to a cluster of `keystead init`, and renews and revokes its certificates
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead cert user cluster worker --prefix app/")]
 pub enum Cert {
@@ -41,6 +45,17 @@ pub enum Cert {
         /// Grant this role. May be repeated
         #[arg(long, value_name = "ROLE")]
         role: Vec<String>,
+        /// For a client of the JSON gateway, such as Patroni or APISIX: the user logs in with a generated password
+        #[arg(long)]
+        gateway: bool,
+        #[command(flatten)]
+        validity: ValidityOption,
+    },
+    /// Writes the profile FOLDER/admin again after it was lost. Needs no running member
+    #[command(after_help = "Example: keystead cert admin cluster")]
+    Admin {
+        /// The folder that `keystead init` wrote
+        folder: PathBuf,
         #[command(flatten)]
         validity: ValidityOption,
     },
@@ -58,7 +73,8 @@ pub enum Cert {
         validity: ValidityOption,
     },
     /// Renews the certificates in the folder. Copy them to the hosts afterwards; no restart is needed
-    #[command(after_help = "Example: keystead cert renew cluster")]
+    // These abbreviations are older than `revoke` and `rotate-ca`.
+    #[command(after_help = "Example: keystead cert renew cluster", aliases = ["r", "re"])]
     Renew {
         /// The folder that `keystead init` wrote
         folder: PathBuf,
@@ -68,6 +84,29 @@ pub enum Cert {
         /// How long the certificates are valid [default: as long as before]
         #[arg(long, value_name = "DURATION", value_parser = validity)]
         validity: Option<Duration>,
+        /// Also replace the private keys. The old ones stay valid until `keystead cert revoke --superseded`
+        #[arg(long)]
+        new_keys: bool,
+    },
+    /// Revokes the certificates of users or members on all members, and closes their connections
+    #[command(after_help = "Example: keystead cert revoke cluster worker")]
+    Revoke {
+        /// The folder that `keystead init` wrote
+        folder: PathBuf,
+        /// The users and members [default: repeat all earlier revocations, as needed after a restore]
+        #[arg(value_name = "NAME")]
+        names: Vec<String>,
+        /// Keep the key in FOLDER/NAME valid, and revoke only the earlier ones
+        #[arg(long, requires = "names")]
+        superseded: bool,
+    },
+    /// Replaces the certificate authorities in three steps. Copy the files to all hosts after each step
+    #[command(after_help = "Example: keystead cert rotate-ca cluster prepare")]
+    RotateCa {
+        /// The folder that `keystead init` wrote
+        folder: PathBuf,
+        /// The step to perform
+        step: Step,
     },
     /// Lists when each certificate ends
     #[command(after_help = "Example: keystead cert list cluster -w table")]
@@ -75,6 +114,17 @@ pub enum Cert {
         /// The folder that `keystead init` wrote, a member's folder or a profile
         folder: PathBuf,
     },
+}
+
+/// The steps of `rotate-ca`, in their order.
+#[derive(Clone, Copy, ValueEnum)]
+pub enum Step {
+    /// Trust the new CAs in addition to the old ones
+    Prepare,
+    /// Sign all certificates with the new CAs
+    Switch,
+    /// Stop trusting the old CAs
+    Finish,
 }
 
 impl Cert {
@@ -87,6 +137,7 @@ impl Cert {
                 prefix,
                 read_prefix,
                 role,
+                gateway,
                 validity,
             } => {
                 // Of two permissions for one prefix, the later one stays.
@@ -97,6 +148,7 @@ impl Cert {
                         .chain(permissions(Access::ReadWrite, prefix))
                         .collect(),
                     roles: role,
+                    is_for_gateway: gateway,
                     validity: validity.or_default(),
                 };
                 add_user(&folder, user, globals, &printer).await
@@ -107,25 +159,55 @@ impl Cert {
                 replace,
                 validity,
             } => {
-                let joining = Joining {
+                let joining = |is_primary| Joining {
                     host,
                     replaces: replace,
+                    is_primary,
                     validity: validity.or_default(),
                 };
                 add_member(&folder, joining, globals, &printer).await
+            }
+            Cert::Admin { folder, validity } => {
+                let profile = ClusterFolder::open(&folder)?.reissue_admin(validity.or_default())?;
+                let text = format!(
+                    "Wrote {}, the profile of the user root. The lost one stays valid until you revoke it:\n  \
+                     keystead cert revoke {} admin --superseded",
+                    quoted(&profile),
+                    quoted(&folder),
+                );
+                let json = json!({ "profile": profile.to_string_lossy() });
+                printer.line(&in_format(globals.write_out == "json", text, &json))
             }
             Cert::Renew {
                 folder,
                 names,
                 validity,
+                new_keys,
             } => {
-                let renewed = ClusterFolder::open(&folder)?.renew(&names, validity)?;
-                let files = renewed.iter().map(|it| format!("\n  {}/*.crt", quoted(it)));
+                let renewal = Renewal {
+                    names,
+                    validity,
+                    new_keys,
+                };
+                let renewed = ClusterFolder::open(&folder)?.renew(&renewal)?;
                 printer.line(&format!(
                     "Renewed these files. Copy them over the old ones; members and clients need no restart.{}",
-                    String::from_iter(files)
+                    file_list(&renewed, if new_keys { "*.{crt,key}" } else { "*.crt" })
                 ))
             }
+            Cert::Revoke {
+                folder,
+                names,
+                superseded,
+            } => {
+                let which = if superseded {
+                    Revoked::Superseded
+                } else {
+                    Revoked::All
+                };
+                revoke(&folder, &names, which, globals, &printer).await
+            }
+            Cert::RotateCa { folder, step } => rotate(&folder, step, &globals, &printer),
             Cert::List { folder } => printer.print(&Answer::Certificates(&certificates(&folder)?)),
         }
     }
@@ -138,13 +220,21 @@ async fn add_user(
     printer: &Printer,
 ) -> Result<()> {
     let folder = ClusterFolder::open(path)?;
-    let client = administrator(path, globals).await?;
-    let name = user.name.clone();
+    let client = administrator(path, globals).await?.client;
+    let (name, is_for_gateway) = (user.name.clone(), user.is_for_gateway);
     let profile = folder.add_user(&client, user).await?;
     printer.line(&format!(
         "Wrote {}, the profile of the user {name}.",
         profile.display()
     ))?;
+    if is_for_gateway {
+        for file in folder.without_gateway()? {
+            report(&format!(
+                "Warning: {} turns the gateway off. Set `enable-grpc-gateway: true`, copy the file, and restart the member.",
+                quoted(&file)
+            ));
+        }
+    }
     if client.user(&name).await?.roles.is_empty() {
         report(
             "The user has no role, so it may use no key until `keystead user grant-role` gives it one.",
@@ -155,15 +245,23 @@ async fn add_user(
 
 async fn add_member(
     path: &Path,
-    joining: Joining,
+    joining: impl FnOnce(bool) -> Joining,
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
     let folder = ClusterFolder::open(path)?;
-    let client = administrator(path, globals).await?;
-    let replaced = joining.replaces.as_ref();
-    let place = replaced.map_or_else(String::new, |old| format!(" in the place of {old}"));
+    let client = administrator(path, globals).await?.client;
+    let joining = joining(Status::from(client.status().await?).role == Role::Primary);
+    let (is_primary, replaced) = (joining.is_primary, joining.replaces.clone());
+    let place = replaced
+        .as_ref()
+        .map_or_else(String::new, |old| format!(" in the place of {old}"));
     let member = folder.add_member(&client, joining).await?;
+    if let Some(old) = replaced.filter(|_| !is_primary) {
+        report(&format!(
+            "Warning: the certificate of {old} stays valid, because a standby cannot store a revocation."
+        ));
+    }
     printer.line(&format!(
         "Added the learner {}{place}. It gets its vote when it has caught up.\n{}\
          The profiles in {} have its endpoint now. Copy their file `endpoints` to where they are used.",
@@ -173,13 +271,94 @@ async fn add_member(
     ))
 }
 
+async fn revoke(
+    path: &Path,
+    names: &[String],
+    which: Revoked,
+    globals: GlobalOptions,
+    printer: &Printer,
+) -> Result<()> {
+    let folder = ClusterFolder::open(path)?;
+    let is_json = globals.write_out == "json";
+    let Context {
+        client,
+        mut options,
+        ..
+    } = administrator(path, globals).await?;
+    let revocations = match names {
+        [] => folder.revoke_again(&client).await?,
+        names => folder.revoke(&client, names, which).await?,
+    };
+    options.wait_for_server = false;
+    let cluster = Report::of(&options).await?.cluster;
+    let mut members = cluster.iter().flat_map(|it| &it.members);
+    if let Some(old) = members.find(|it| it.ignores_revocations()) {
+        let message = format!(
+            "the revocation is stored, but the member {:?} runs a release that ignores it; upgrade all members",
+            old.name
+        );
+        return Err(CommandError::new(Exit::Error, message));
+    }
+    let (count, listed) = (revocations.len(), names.join(", "));
+    let text = match which {
+        _ if names.is_empty() => format!("The cluster has all recorded revocations: {count}."),
+        Revoked::All => format!(
+            "Revoked all certificates of {listed}. `keystead cert renew --new-keys` issues valid ones."
+        ),
+        Revoked::Superseded => format!(
+            "Revoked the earlier keys of {listed}. The keys in the directory {} stay valid.",
+            quoted(path)
+        ),
+    };
+    let json = json!({ "revoked": Vec::from_iter(revocations.iter().map(|it| &it.name)) });
+    printer.line(&in_format(is_json, text, &json))
+}
+
+fn rotate(path: &Path, step: Step, globals: &GlobalOptions, printer: &Printer) -> Result<()> {
+    let (step, done, next) = match step {
+        Step::Prepare => (
+            RotationStep::Prepare,
+            "Added the new CAs to",
+            ", and then run the step `switch`",
+        ),
+        Step::Switch => (
+            RotationStep::Switch,
+            "The new CAs have signed",
+            ", and then run the step `finish`",
+        ),
+        Step::Finish => (RotationStep::Finish, "Removed the old CAs from", ""),
+    };
+    let changed = ClusterFolder::open(path)?.rotate(step)?;
+    let files = file_list(&changed, "*.crt");
+    let text = format!("{done} these files. Copy them to all members and clients{next}.{files}");
+    let json =
+        json!({ "directories": Vec::from_iter(changed.iter().map(|it| it.to_string_lossy())) });
+    printer.line(&in_format(globals.write_out == "json", text, &json))
+}
+
+fn in_format(is_json: bool, text: String, json: &Value) -> String {
+    if is_json { json.to_string() } else { text }
+}
+
+fn file_list(folders: &[PathBuf], pattern: &str) -> String {
+    let lines = folders
+        .iter()
+        .map(|it| format!("\n  {}/{pattern}", quoted(it)));
+    lines.collect()
+}
+
 /// Connects with the folder's own profile, because the environment may name another cluster.
-async fn administrator(folder: &Path, mut globals: GlobalOptions) -> Result<Client> {
-    globals.choose_profile(ClusterFolder::admin(folder));
-    let context = Context::new(globals).await?;
-    Ok(context
+async fn administrator(folder: &Path, mut globals: GlobalOptions) -> Result<Context> {
+    let profile = ClusterFolder::admin(folder);
+    if !profile.exists() {
+        return Err(Error::NoAdmin(profile).into());
+    }
+    globals.choose_profile(profile);
+    let mut context = Context::new(globals).await?;
+    context.client = context
         .client
-        .with_deadline(context.explicit_timeout.unwrap_or(TIMEOUT)))
+        .with_deadline(context.explicit_timeout.unwrap_or(TIMEOUT));
+    Ok(context)
 }
 
 fn permissions(access: Access, prefixes: Vec<OsString>) -> impl Iterator<Item = Permission> {

@@ -4,9 +4,12 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use keystead_tls::{CaName, Holder};
+use rcgen::string::PrintableString;
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SubjectPublicKeyInfo,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
+    PublicKeyData, SubjectPublicKeyInfo,
 };
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{GeneralName, X509Certificate};
@@ -22,13 +25,37 @@ const MIN_VALIDITY: Duration = Duration::from_secs(60);
 const AUTHORITY_VALIDITY: Duration = Duration::from_secs(3650 * DAY_SECS);
 /// A certificate begins this long before it is made, so that a host whose clock is behind accepts it.
 const CLOCK_SKEW: Duration = Duration::from_secs(5 * 60);
+/// The OID of `dnQualifier`, which holds the generation.
+const DN_QUALIFIER: [u64; 4] = [2, 5, 4, 46];
+const END_OF_CERTIFICATE: &str = "-----END CERTIFICATE-----";
 
 /// An authority with its private key.
 pub(crate) struct Authority {
     name: String,
     key: KeyPair,
     /// Its own certificate, in PEM.
-    pub(crate) certificate: String,
+    certificate: String,
+    /// During a rotation, the certificate of its successor or predecessor, in PEM.
+    pub(crate) others: Vec<String>,
+}
+
+/// To whom a certificate is issued. `keystead_tls::Holder` reads it back.
+#[derive(Clone, Copy)]
+pub(crate) struct Subject<'a> {
+    pub(crate) name: &'a str,
+    /// The JSON gateway refuses certificates with a common name. Without one, the name is the organizational unit.
+    pub(crate) has_common_name: bool,
+    pub(crate) generation: u64,
+}
+
+impl<'a> Subject<'a> {
+    pub(crate) fn new(name: &'a str, generation: u64) -> Self {
+        Subject {
+            name,
+            has_common_name: true,
+            generation,
+        }
+    }
 }
 
 /// What a certificate may be used for.
@@ -49,29 +76,59 @@ pub(crate) struct Issued {
 
 impl Authority {
     pub(crate) fn new(name: String) -> Result<Authority> {
-        Authority::self_signed(name, KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
+        Authority::self_signed(name, new_key()?)
     }
 
+    /// Reads the authority that has this key. The file may hold further certificates.
     pub(crate) fn read(certificate_file: &Path, key_file: &Path) -> Result<Authority> {
         let key = KeyPair::from_pem(&files::read(key_file)?);
         let key = key.map_err(|error| Error::damaged(key_file, error))?;
-        let certificate = files::read(certificate_file)?;
-        let name = with_parsed(certificate_file, &certificate, |parsed| {
-            match parsed.public_key().raw == key.subject_public_key_info() {
-                true => Ok(common_name(parsed)),
-                false => Err(Error::damaged(key_file, "it is another authority's key")),
+        let (mut own, mut others) = (None, Vec::new());
+        let text = files::read(certificate_file)?;
+        let blocks = text.trim().split_inclusive(END_OF_CERTIFICATE);
+        for certificate in blocks.map(|block| format!("{}\n", block.trim())) {
+            let name = with_parsed(certificate_file, &certificate, |parsed| {
+                let is_own = parsed.public_key().raw == key.subject_public_key_info();
+                Ok(is_own.then(|| common_name(parsed)))
+            })?;
+            match name {
+                Some(name) => own = Some((name, certificate)),
+                None => others.push(certificate),
             }
-        })?;
+        }
+        let foreign = || Error::damaged(key_file, "it is another authority's key");
+        let (name, certificate) = own.ok_or_else(foreign)?;
         Ok(Authority {
             name,
             key,
             certificate,
+            others,
         })
     }
 
     /// The same authority with new dates. Its name and key stay, so its old and new certificate accept the same others.
     pub(crate) fn renewed(self) -> Result<Authority> {
-        Authority::self_signed(self.name, self.key)
+        Ok(Authority {
+            others: self.others,
+            ..Authority::self_signed(self.name, self.key)?
+        })
+    }
+
+    /// The certificates that members and clients must trust, in PEM.
+    pub(crate) fn bundle(&self) -> String {
+        self.certificate.clone() + &self.others.concat()
+    }
+
+    /// None if `keystead init` has not named this authority.
+    pub(crate) fn ca_name(&self) -> Option<CaName> {
+        CaName::parse(&self.name)
+    }
+
+    /// Whether this authority, and not its predecessor, has signed the certificate in `file`.
+    pub(crate) fn has_signed(&self, file: &Path) -> Result<bool> {
+        with_parsed(file, &files::read(file)?, |it| {
+            Ok(is_signed_by(it, &self.certificate))
+        })
     }
 
     pub(crate) fn key_pem(&self) -> String {
@@ -80,44 +137,52 @@ impl Authority {
 
     pub(crate) fn issue(
         &self,
-        name: &str,
+        subject: Subject<'_>,
         hosts: Vec<String>,
         usage: Usage,
         validity: Duration,
     ) -> Result<Issued> {
-        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+        let key = new_key()?;
         Ok(Issued {
-            certificate: self.sign(params(name, hosts, validity)?, usage, &key)?,
+            certificate: self.sign(params(subject, hosts, validity)?, usage, &key)?,
             key: key.serialize_pem(),
         })
     }
 
-    /// Signs the certificate in `file` again, for the same name, hosts and key. Without `validity`, it keeps its own.
+    /// Signs the certificate in `file` again, for the same name and hosts. Without `validity`, it keeps its own. With
+    /// `new_generation` it gets a new key, which is returned with it. Otherwise it keeps its key and its generation, so a
+    /// revoked certificate stays revoked.
     pub(crate) fn reissue(
         &self,
         file: &Path,
         usage: Usage,
         validity: Option<Duration>,
-    ) -> Result<String> {
+        new_generation: Option<u64>,
+    ) -> Result<(String, Option<String>)> {
         with_parsed(file, &files::read(file)?, |old| {
-            let is_ours = with_parsed(file, &self.certificate, |own| {
-                Ok(old.verify_signature(Some(own.public_key())).is_ok())
-            });
-            if !is_ours? {
+            let mut trusted = self.others.iter().chain([&self.certificate]);
+            if !trusted.any(|issuer| is_signed_by(old, issuer)) {
                 return Err(Error::Foreign(file.to_owned()));
             }
+            let holder = holder(file)?;
+            let subject = Subject {
+                name: &holder.name,
+                has_common_name: !common_name(old).is_empty(),
+                generation: new_generation.unwrap_or(holder.generation),
+            };
             let validity = validity.unwrap_or_else(|| validity_of(old));
+            if new_generation.is_some() {
+                let issued = self.issue(subject, hosts(old), usage, validity)?;
+                return Ok((issued.certificate, Some(issued.key)));
+            }
             let key = SubjectPublicKeyInfo::from_der(old.public_key().raw)?;
-            self.sign(
-                params(&common_name(old), hosts(old), validity)?,
-                usage,
-                &key,
-            )
+            let params = params(subject, hosts(old), validity)?;
+            Ok((self.sign(params, usage, &key)?, None))
         })
     }
 
     fn self_signed(name: String, key: KeyPair) -> Result<Authority> {
-        let mut params = params(&name, Vec::new(), AUTHORITY_VALIDITY)?;
+        let mut params = params(Subject::new(&name, 0), Vec::new(), AUTHORITY_VALIDITY)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key)?.pem();
@@ -125,6 +190,7 @@ impl Authority {
             name,
             key,
             certificate,
+            others: Vec::new(),
         })
     }
 
@@ -166,10 +232,40 @@ pub(crate) fn random<const N: usize>() -> Result<[u8; N]> {
     Ok(bytes)
 }
 
-fn params(name: &str, hosts: Vec<String>, validity: Duration) -> Result<CertificateParams> {
+/// Reads the holder of the certificate in `file`.
+pub(crate) fn holder(file: &Path) -> Result<Holder> {
+    let block = first_block(file, &files::read(file)?)?;
+    Holder::of_der(&block.contents).ok_or_else(|| Error::Foreign(file.to_owned()))
+}
+
+/// Returns eight random hexadecimal digits.
+pub(crate) fn random_id() -> Result<String> {
+    Ok(format!("{:08x}", u32::from_le_bytes(random()?)))
+}
+
+fn new_key() -> Result<KeyPair> {
+    Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
+}
+
+fn params(
+    subject: Subject<'_>,
+    hosts: Vec<String>,
+    validity: Duration,
+) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, name);
+    let attribute = match subject.has_common_name {
+        true => DnType::CommonName,
+        false => DnType::OrganizationalUnitName,
+    };
+    params.distinguished_name.push(attribute, subject.name);
+    if subject.generation > 0 {
+        let digits = PrintableString::try_from(subject.generation.to_string())?;
+        let qualifier = DnType::from_oid(&DN_QUALIFIER);
+        params
+            .distinguished_name
+            .push(qualifier, DnValue::PrintableString(digits));
+    }
     // rcgen would derive it from the key, which a renewal keeps.
     params.serial_number = Some(random::<16>()?.to_vec().into());
     let now = SystemTime::now();
@@ -183,11 +279,27 @@ fn with_parsed<T>(
     pem: &str,
     read: impl FnOnce(&X509Certificate<'_>) -> Result<T>,
 ) -> Result<T> {
-    let damaged = || Error::damaged(file, "it is not a certificate in PEM");
+    let block = first_block(file, pem)?;
+    read(&block.parse_x509().map_err(|_| no_certificate(file))?)
+}
+
+fn first_block(file: &Path, pem: &str) -> Result<Pem> {
     let block = Pem::iter_from_buffer(pem.as_bytes()).next();
-    let block = block.and_then(Result::ok).ok_or_else(damaged)?;
-    let parsed = block.parse_x509().map_err(|_| damaged())?;
-    read(&parsed)
+    block
+        .and_then(Result::ok)
+        .ok_or_else(|| no_certificate(file))
+}
+
+fn no_certificate(file: &Path) -> Error {
+    Error::damaged(file, "it is not a certificate in PEM")
+}
+
+fn is_signed_by(certificate: &X509Certificate<'_>, issuer_pem: &str) -> bool {
+    let mut blocks = Pem::iter_from_buffer(issuer_pem.as_bytes()).flatten();
+    blocks.any(|block| {
+        let issuer = block.parse_x509();
+        issuer.is_ok_and(|it| certificate.verify_signature(Some(it.public_key())).is_ok())
+    })
 }
 
 fn common_name(certificate: &X509Certificate<'_>) -> String {

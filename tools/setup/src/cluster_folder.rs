@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_client::profile;
+use keystead_tls::{CaKind, CaName, Revocation};
 
-use crate::authority::{Authority, Usage, random};
+use crate::authority::{Authority, Subject, Usage, random_id};
 use crate::configuration::{self, CONFIGURATION, InitialCluster, SETTINGS};
 use crate::error::{Error, Result};
 use crate::files::{self, Contents};
@@ -17,8 +18,8 @@ pub(crate) const CLIENT_CA: &str = profile::AUTHORITY;
 pub(crate) const PEER_CA: &str = "peer-ca.crt";
 pub(crate) const SERVER_CERTIFICATE: &str = "server.crt";
 pub(crate) const PEER_CERTIFICATE: &str = "peer.crt";
-const CLIENT_CA_KEY: &str = "ca.key";
-const PEER_CA_KEY: &str = "peer-ca.key";
+pub(crate) const CLIENT_CA_KEY: &str = "ca.key";
+pub(crate) const PEER_CA_KEY: &str = "peer-ca.key";
 /// The user and the role that may do everything.
 pub(crate) const ROOT: &str = "root";
 
@@ -53,11 +54,16 @@ impl ClusterFolder {
             return Err(Error::Exists(path.to_owned()));
         }
         // The id keeps clusters on the same hosts apart, and their authorities in messages.
-        let id = format!("{:08x}", u32::from_le_bytes(random()?));
+        let id = random_id()?;
+        let authority = |kind| {
+            let cluster = id.clone();
+            Authority::new(CaName { kind, cluster }.common_name())
+        };
+        let generation = Revocation::next_generation([]);
         let folder = ClusterFolder {
             path: path.to_owned(),
-            clients: Authority::new(format!("Keystead clients {id}"))?,
-            peers: Authority::new(format!("Keystead members {id}"))?,
+            clients: authority(CaKind::Clients)?,
+            peers: authority(CaKind::Members)?,
         };
         let urls = members
             .iter()
@@ -72,13 +78,13 @@ impl ClusterFolder {
             (path.join(AUTHORITY), folder.authorities()),
             (
                 ClusterFolder::admin(path),
-                folder.profile(ROOT, &endpoints, validity)?,
+                folder.profile(Subject::new(ROOT, generation), &endpoints, validity)?,
             ),
         ];
         for member in &members {
             folders.push((
                 member.folder.clone(),
-                folder.member(member, &cluster, validity)?,
+                folder.member(member, generation, &cluster, validity)?,
             ));
         }
         let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
@@ -110,6 +116,13 @@ impl ClusterFolder {
         path.join(ADMIN)
     }
 
+    pub(crate) fn authority(&self, kind: CaKind) -> &Authority {
+        match kind {
+            CaKind::Clients => &self.clients,
+            CaKind::Members => &self.peers,
+        }
+    }
+
     /// The folders in this one that contain `file`.
     pub(crate) fn folders_with(&self, file: &str) -> Result<Vec<PathBuf>> {
         let mut folders = files::entries(&self.path)?;
@@ -119,7 +132,7 @@ impl ClusterFolder {
 
     pub(crate) fn profile(
         &self,
-        user: &str,
+        user: Subject<'_>,
         endpoints: &[String],
         validity: Duration,
     ) -> Result<Contents> {
@@ -128,7 +141,7 @@ impl ClusterFolder {
             .issue(user, Vec::new(), Usage::User, validity)?;
         Ok(vec![
             (profile::ENDPOINTS, endpoints_file(endpoints)),
-            (CLIENT_CA, self.clients.certificate.clone()),
+            (CLIENT_CA, self.clients.bundle()),
             (profile::CERTIFICATE, issued.certificate),
             (profile::KEY, issued.key),
         ])
@@ -137,10 +150,12 @@ impl ClusterFolder {
     pub(crate) fn member(
         &self,
         member: &NewMember,
+        generation: u64,
         cluster: &InitialCluster,
         validity: Duration,
     ) -> Result<Contents> {
         let NewMember { name, host, .. } = member;
+        let subject = Subject::new(name, generation);
         // A peer port checks the address that a member connects from, which on loopback is not the one it listens on.
         let peer_hosts = match host.is_loopback() {
             true => host.with_loopback(),
@@ -148,14 +163,16 @@ impl ClusterFolder {
         };
         let server = self
             .clients
-            .issue(name, host.with_loopback(), Usage::Server, validity)?;
-        let peer = self.peers.issue(name, peer_hosts, Usage::Peer, validity)?;
+            .issue(subject, host.with_loopback(), Usage::Server, validity)?;
+        let peer = self
+            .peers
+            .issue(subject, peer_hosts, Usage::Peer, validity)?;
         Ok(vec![
             (CONFIGURATION, configuration::text(name, host, cluster)),
-            (CLIENT_CA, self.clients.certificate.clone()),
+            (CLIENT_CA, self.clients.bundle()),
             (SERVER_CERTIFICATE, server.certificate),
             ("server.key", server.key),
-            (PEER_CA, self.peers.certificate.clone()),
+            (PEER_CA, self.peers.bundle()),
             (PEER_CERTIFICATE, peer.certificate),
             ("peer.key", peer.key),
         ])
@@ -163,9 +180,9 @@ impl ClusterFolder {
 
     fn authorities(&self) -> Contents {
         vec![
-            (CLIENT_CA, self.clients.certificate.clone()),
+            (CLIENT_CA, self.clients.bundle()),
             (CLIENT_CA_KEY, self.clients.key_pem()),
-            (PEER_CA, self.peers.certificate.clone()),
+            (PEER_CA, self.peers.bundle()),
             (PEER_CA_KEY, self.peers.key_pem()),
         ]
     }

@@ -32,6 +32,11 @@ const OWN_KEYS: [&str; 9] = [
 pub(crate) struct Configuration {
     #[serde(rename = "initial-advertise-peer-urls")]
     pub(crate) peer_url: String,
+    #[serde(rename = "advertise-client-urls")]
+    pub(crate) client_url: String,
+    /// Absent means on.
+    #[serde(rename = "enable-grpc-gateway")]
+    pub(crate) gateway: Option<yaml_serde::Value>,
     /// The file without the member's own keys, with all edits and comments.
     #[serde(skip)]
     pub(crate) settings: String,

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use keystead_client::{Header, Kind};
+
 /// The error of all operations. The texts say what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -27,7 +29,7 @@ pub enum Error {
     #[error("there is no certificate in {}", .0.display())]
     NoCertificates(PathBuf),
     /// Another authority has signed a certificate in the folder.
-    #[error("{} is not from this cluster's authority, and nothing was renewed; move its folder away", .0.display())]
+    #[error("{} is not from this cluster's authority, and nothing was changed; move its folder away", .0.display())]
     Foreign(PathBuf),
     /// The text cannot be the name of a member or a user.
     #[error(
@@ -73,6 +75,38 @@ pub enum Error {
     /// A role to grant does not exist.
     #[error("there is no role {0}; `keystead role add` creates it")]
     NoRole(String),
+    /// A role that would go to a new user is left from an earlier user of that name, and others depend on it.
+    #[error(
+        "the role {role} is left from an earlier user of this name, and the user {holder:?} still has it; choose another \
+         name, or delete the role with `keystead role delete`"
+    )]
+    RoleInUse {
+        /// The role.
+        role: String,
+        /// A user who has it.
+        holder: String,
+    },
+    /// The administrator's profile is missing.
+    #[error("{} is missing; `keystead cert admin` issues it again", .0.display())]
+    NoAdmin(PathBuf),
+    /// The administrator's profile is not missing.
+    #[error("{} exists; `keystead cert renew --new-keys` replaces its key", .0.display())]
+    AdminExists(PathBuf),
+    /// There is no configuration from which to take the endpoints.
+    #[error("{} has no member's directory, so the endpoints are unknown; copy one back from its host", .0.display())]
+    NoEndpoints(PathBuf),
+    /// A name to revoke is unknown.
+    #[error("{0:?} is neither a member nor a user, and has no directory; nothing was revoked")]
+    NoHolder(String),
+    /// Revoking all certificates of root would leave no administrator.
+    #[error(
+        "revoking every certificate of root would lock you out; run `keystead cert renew --new-keys` for admin, and then \
+         revoke with --superseded"
+    )]
+    LastAdmin,
+    /// A step of a CA rotation is out of order. The text says what must come first.
+    #[error("this step of the CA rotation is not due: {0}")]
+    RotationOrder(&'static str),
     /// The cluster refused a call, or did not answer.
     #[error(transparent)]
     Cluster(#[from] keystead_client::Error),
@@ -91,6 +125,14 @@ impl Error {
 
     pub(crate) fn damaged(path: &Path, why: impl ToString) -> Error {
         Error::at(path)(io::Error::other(why.to_string()))
+    }
+}
+
+/// Accepts that a user or role to add exists already.
+pub(crate) fn unless_it_exists(added: keystead_client::Result<Header>) -> Result<()> {
+    match added {
+        Err(error) if error.kind != Kind::FailedPrecondition => Err(error.into()),
+        _ => Ok(()),
     }
 }
 

@@ -44,6 +44,12 @@ pub(crate) fn replace(file: &Path, text: &str) -> Result<()> {
     replace().map_err(Error::at(file))
 }
 
+/// Gives a file the name `to` in one step, which replaces the file with that name.
+pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
+    let renamed = fs::rename(from, to).and_then(|()| sync_dir(parent(to)));
+    renamed.map_err(Error::at(to))
+}
+
 pub(crate) fn refuse_existing(path: &Path) -> Result<()> {
     match path.symlink_metadata() {
         Ok(_) => Err(Error::Exists(path.to_owned())),
@@ -66,7 +72,8 @@ pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
 }
 
 fn fill(mut file: &File, name: &Path, text: &str) -> io::Result<()> {
-    let is_secret = name.extension().is_some_and(|it| it == "key");
+    let is_secret = name.extension().is_some_and(|it| it == "key")
+        || name.ends_with(keystead_client::profile::PASSWORD);
     file.set_permissions(Permissions::from_mode(if is_secret {
         0o600
     } else {

@@ -3,6 +3,7 @@
 //! ```text
 //! cluster/
 //!   authority/   ca.crt ca.key peer-ca.crt peer-ca.key            never leaves the administrator
+//!                revocations                                      a copy of those that were sent to the cluster
 //!   admin/       endpoints ca.crt client.crt client.key           a profile; there is one for each user
 //!   m1/          keystead.yaml ca.crt server.crt server.key       one for each member
 //!                peer-ca.crt peer.crt peer.key
@@ -10,7 +11,7 @@
 //! ```
 //!
 //! These files are its only record. It reaches the cluster through the public API, and never a host: people copy the
-//! folders. A folder appears whole or not at all, and no private key is ever replaced.
+//! folders. A folder appears whole or not at all, and a private key is replaced only on request.
 
 mod authority;
 mod cluster_folder;
@@ -20,6 +21,8 @@ mod files;
 mod host;
 mod membership;
 mod renewal;
+mod revocation;
+mod rotation;
 #[cfg(test)]
 mod tests;
 mod users;
@@ -30,5 +33,7 @@ pub use configuration::CONFIGURATION;
 pub use error::Error;
 pub use host::Host;
 pub use membership::Joining;
-pub use renewal::certificates;
+pub use renewal::{Renewal, certificates};
+pub use revocation::Revoked;
+pub use rotation::RotationStep;
 pub use users::NewUser;

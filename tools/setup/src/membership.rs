@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use keystead_client::{Client, Member, profile};
+use keystead_tls::CaKind;
 
 use crate::authority::check_validity;
 use crate::cluster_folder::{ClusterFolder, NewMember, endpoints_file};
@@ -27,6 +28,8 @@ pub struct Joining {
     pub host: Host,
     /// The name or the id of the member that it replaces.
     pub replaces: Option<String>,
+    /// Whether the cluster is a primary. A standby cannot store revocations.
+    pub is_primary: bool,
     /// How long its certificates are valid.
     pub validity: Duration,
 }
@@ -38,8 +41,8 @@ struct Known {
 }
 
 impl ClusterFolder {
-    /// Removes the replaced member, adds the new one as a learner, writes its folder, and updates the endpoints of all
-    /// profiles. The learner asks for its vote by itself.
+    /// Removes the replaced member and revokes its certificate, adds the new one as a learner, writes its folder, and
+    /// updates the endpoints of all profiles. The learner asks for its vote by itself.
     ///
     /// # Errors
     /// After [`Error::Cluster`] or [`Error::File`], the old member may be removed. Repeat the call.
@@ -70,12 +73,25 @@ impl ClusterFolder {
         if let Some(old) = old.as_ref().and_then(|old| old.listed.as_ref()) {
             when_settled(async || client.remove_member(old.id).await).await?;
         }
+        let mut generation = self.next_generation(&new.name, [])?;
+        if joining.is_primary {
+            // The cluster revokes nothing for a member that has never started, or that an earlier release has removed.
+            let replaced = old.iter().map(Known::name).filter(|name| *name != new.name);
+            for name in replaced.chain([new.name.clone()]) {
+                let earlier = self
+                    .of_all_certificates(client, CaKind::Members, &name, None)
+                    .await?;
+                self.store(client, &earlier).await?;
+                generation = earlier.valid_from;
+            }
+        }
         if !is_added {
             when_settled(async || client.add_member(vec![new.host.peer_url()], true).await).await?;
         }
 
         let members = client.members().await?.members;
-        let contents = self.member(&new, &initial_cluster(&members, &new, settings), validity)?;
+        let cluster = initial_cluster(&members, &new, settings);
+        let contents = self.member(&new, generation, &cluster, validity)?;
         let endpoints = members.into_iter().flat_map(|it| it.client_urls);
         let endpoints = endpoints_file(&Vec::from_iter(endpoints.chain([new.host.client_url()])));
         for folder in self.folders_with(profile::ENDPOINTS)? {

@@ -1,19 +1,47 @@
-//! Lists and renews certificates. A renewal keeps every key, so only public files change and must be copied, and old
-//! and new files work together in any mixture.
+//! Lists and renews certificates. Unless new keys are requested, only public files change and must be copied, and
+//! old and new files work together in any mixture.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_client::profile;
-use keystead_tls::Validity;
+use keystead_tls::{CaKind, Validity};
 
-use crate::authority::Usage;
+use crate::authority::{Usage, holder};
 use crate::cluster_folder::{
     CLIENT_CA, ClusterFolder, PEER_CA, PEER_CERTIFICATE, SERVER_CERTIFICATE,
 };
 use crate::error::{Error, Result};
 use crate::files;
 use crate::host::AUTHORITY;
+
+/// The certificates that a folder may have: the file, its usage, its issuer, and the file of the issuer's bundle.
+pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 3] = [
+    (
+        profile::CERTIFICATE,
+        Usage::User,
+        CaKind::Clients,
+        CLIENT_CA,
+    ),
+    (
+        SERVER_CERTIFICATE,
+        Usage::Server,
+        CaKind::Clients,
+        CLIENT_CA,
+    ),
+    (PEER_CERTIFICATE, Usage::Peer, CaKind::Members, PEER_CA),
+];
+
+/// What to renew, and how.
+#[derive(Default)]
+pub struct Renewal {
+    /// The folders of members and profiles. Empty for all.
+    pub names: Vec<String>,
+    /// Without it, each certificate is valid for as long as it was.
+    pub validity: Option<Duration>,
+    /// Whether the private keys are replaced too.
+    pub new_keys: bool,
+}
 
 /// Returns the certificates of a cluster's folder, a member's folder or a profile.
 ///
@@ -40,43 +68,57 @@ pub fn certificates(folder: &Path) -> Result<Vec<Validity>> {
 }
 
 impl ClusterFolder {
-    /// Renews both authorities, and the certificates in the folders with these names, or in all. Without `validity`, each
-    /// is valid for as long as it was. Returns the folders whose `.crt` files must be copied.
+    /// Renews both authorities and the requested certificates. Returns the folders whose files must be copied.
     ///
     /// # Errors
-    /// All certificates are signed before the first is written. After an error in writing, some are new.
-    pub fn renew(self, names: &[String], validity: Option<Duration>) -> Result<Vec<PathBuf>> {
-        let authority = self.path.join(AUTHORITY);
-        let mut folders = match names {
-            [] => self.folders_with(CLIENT_CA)?,
+    /// All certificates are signed before the first is written. After an error in writing, some are new: repeat the call.
+    pub fn renew(mut self, renewal: &Renewal) -> Result<Vec<PathBuf>> {
+        let folders = match &renewal.names[..] {
+            [] => self.holders()?,
             names => names.iter().map(|name| self.path.join(name)).collect(),
         };
-        folders.retain(|folder| *folder != authority);
-        let (clients, peers) = (self.clients.renewed()?, self.peers.renewed()?);
+        self.clients = self.clients.renewed()?;
+        self.peers = self.peers.renewed()?;
+        let authority = self.path.join(AUTHORITY);
         let mut renewed = vec![
-            (authority.join(CLIENT_CA), clients.certificate.clone()),
-            (authority.join(PEER_CA), peers.certificate.clone()),
+            (authority.join(CLIENT_CA), self.clients.bundle()),
+            (authority.join(PEER_CA), self.peers.bundle()),
         ];
+        let folders = Vec::from_iter(folders.into_iter().filter(|it| *it != authority));
         for folder in &folders {
-            let kinds = [
-                (profile::CERTIFICATE, Usage::User, CLIENT_CA, &clients),
-                (SERVER_CERTIFICATE, Usage::Server, CLIENT_CA, &clients),
-                (PEER_CERTIFICATE, Usage::Peer, PEER_CA, &peers),
-            ];
-            let present = Vec::from_iter(kinds.into_iter().filter(|it| folder.join(it.0).exists()));
-            if present.is_empty() {
-                return Err(Error::NoCertificates(folder.clone()));
-            }
-            for (name, usage, issuer_name, issuer) in present {
-                let file = folder.join(name);
-                let certificate = issuer.reissue(&file, usage, validity)?;
-                renewed.push((file, certificate));
-                renewed.push((folder.join(issuer_name), issuer.certificate.clone()));
-            }
+            renewed.extend(self.renewed_files(folder, renewal)?);
         }
-        for (file, certificate) in &renewed {
-            files::replace(file, certificate)?;
+        for (file, text) in &renewed {
+            files::replace(file, text)?;
         }
         Ok(folders)
+    }
+
+    /// The folders of members and profiles.
+    pub(crate) fn holders(&self) -> Result<Vec<PathBuf>> {
+        let mut folders = self.folders_with(CLIENT_CA)?;
+        folders.retain(|folder| !folder.ends_with(AUTHORITY));
+        Ok(folders)
+    }
+
+    fn renewed_files(&self, folder: &Path, renewal: &Renewal) -> Result<Vec<(PathBuf, String)>> {
+        let mut renewed = Vec::new();
+        for (name, usage, kind, bundle) in ISSUED {
+            let (file, issuer) = (folder.join(name), self.authority(kind));
+            if !file.exists() {
+                continue;
+            }
+            let old = holder(&file)?;
+            let next = || self.next_generation(&old.name, [old.generation]);
+            let generation = renewal.new_keys.then(next).transpose()?;
+            let (certificate, key) = issuer.reissue(&file, usage, renewal.validity, generation)?;
+            renewed.extend(key.map(|key| (file.with_extension("key"), key)));
+            renewed.push((file, certificate));
+            renewed.push((folder.join(bundle), issuer.bundle()));
+        }
+        match renewed.is_empty() {
+            true => Err(Error::NoCertificates(folder.to_owned())),
+            false => Ok(renewed),
+        }
     }
 }

@@ -8,8 +8,10 @@ auto-compaction-retention: 1h
 require-auth: true
 # A member that joins as a learner asks for its vote when it has caught up.
 auto-promote: true
-# A certificate names no user at the JSON gateway. `keystead ui` shows the page without it.
-enable-grpc-gateway: false
+# The JSON gateway serves only users with a password, which `keystead cert user --gateway` creates.
+enable-grpc-gateway: true
+# A browser has no client certificate. `keystead ui` serves the web UI with that of a profile.
+enable-ui: false
 client-transport-security:
   cert-file: server.crt
   key-file: server.key

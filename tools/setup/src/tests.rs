@@ -8,9 +8,13 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
+use crate::authority::holder;
 use crate::configuration::{self, Configuration, InitialCluster};
 use crate::error::Result;
-use crate::{CONFIGURATION, ClusterFolder, DEFAULT_VALIDITY, Error, Host, certificates, files};
+use crate::{
+    CONFIGURATION, ClusterFolder, DEFAULT_VALIDITY, Error, Host, Renewal, RotationStep,
+    certificates, files,
+};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -30,7 +34,11 @@ fn cluster() -> TempDir {
 
 fn renew(folder: &TempDir, names: &[&str], validity: Option<Duration>) -> Result<Vec<PathBuf>> {
     let names = Vec::from_iter(names.iter().map(ToString::to_string));
-    ClusterFolder::open(folder.path())?.renew(&names, validity)
+    ClusterFolder::open(folder.path())?.renew(&Renewal {
+        names,
+        validity,
+        new_keys: false,
+    })
 }
 
 fn contents(folder: &TempDir) -> BTreeMap<PathBuf, String> {
@@ -119,6 +127,94 @@ fn a_certificate_of_another_cluster_is_not_signed() {
     let before = contents(&folder);
     assert!(matches!(renew(&folder, &[], None), Err(Error::Foreign(_))));
     assert_eq!(contents(&folder), before);
+}
+
+#[test]
+fn only_new_keys_raise_the_generation() {
+    let folder = cluster();
+    let generation = || {
+        holder(&folder.path().join("m1/peer.crt"))
+            .expect("a holder")
+            .generation
+    };
+    let (first, before) = (generation(), contents(&folder));
+    renew(&folder, &[], None).expect("renewed");
+    assert_eq!(generation(), first);
+    let renewal = Renewal {
+        names: vec!["m1".to_owned()],
+        validity: None,
+        new_keys: true,
+    };
+    ClusterFolder::open(folder.path())
+        .and_then(|it| it.renew(&renewal))
+        .expect("renewed");
+    assert!(generation() > first);
+    for (file, text) in contents(&folder)
+        .iter()
+        .filter(|it| it.1.contains("PRIVATE KEY"))
+    {
+        assert_eq!(
+            before[file] != *text,
+            file.starts_with(folder.path().join("m1")),
+            "{file:?}"
+        );
+    }
+}
+
+#[test]
+fn the_steps_of_a_rotation_can_be_repeated_but_not_skipped() {
+    use RotationStep::{Finish, Prepare, Switch};
+    let folder = cluster();
+    let before = contents(&folder);
+    let rotate = |step| ClusterFolder::open(folder.path())?.rotate(step);
+    for (step, trusted, not_due) in [
+        (Prepare, 2, Finish),
+        (Switch, 2, Prepare),
+        (Finish, 1, Switch),
+    ] {
+        for _ in 0..2 {
+            assert_eq!(rotate(step).expect("the step is due").len(), 4);
+        }
+        let after = contents(&folder);
+        assert!(
+            matches!(rotate(not_due), Err(Error::RotationOrder(_))),
+            "{step:?}"
+        );
+        assert_eq!(contents(&folder), after);
+        // A renewal between two steps keeps both CAs.
+        renew(&folder, &[], None).expect("renewed");
+        for (file, text) in contents(&folder)
+            .iter()
+            .filter(|it| it.0.to_string_lossy().ends_with("ca.crt"))
+        {
+            assert_eq!(text.matches("BEGIN").count(), trusted, "{step:?} {file:?}");
+        }
+    }
+    let after = contents(&folder);
+    assert!(after.keys().eq(before.keys()));
+    for key in ["authority/ca.key", "authority/peer-ca.key"] {
+        assert!(
+            !after
+                .values()
+                .any(|text| *text == before[&folder.path().join(key)])
+        );
+    }
+}
+
+#[test]
+fn a_lost_admin_profile_is_issued_again_with_all_endpoints() {
+    let folder = cluster();
+    let (admin, before) = (folder.path().join("admin"), contents(&folder));
+    let reissue = || ClusterFolder::open(folder.path())?.reissue_admin(DEFAULT_VALIDITY);
+    assert!(matches!(reissue(), Err(Error::AdminExists(_))));
+    fs::remove_dir_all(&admin).expect("removed");
+    reissue().expect("a profile");
+    let endpoints = admin.join("endpoints");
+    assert_eq!(contents(&folder)[&endpoints], before[&endpoints]);
+    assert_eq!(
+        holder(&admin.join("client.crt")).expect("a holder").name,
+        "root"
+    );
 }
 
 #[test]

@@ -3,10 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Header, Kind, Permission};
+use keystead_client::{Client, ConnectOptions, Permission, profile};
+use keystead_tls::{CaKind, Revocation};
 
+use crate::authority::{Subject, check_validity, random};
 use crate::cluster_folder::{ClusterFolder, ROOT};
-use crate::error::{Error, Result};
+use crate::configuration::{CONFIGURATION, Configuration};
+use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
 use crate::host::checked_name;
 
@@ -18,22 +21,24 @@ pub struct NewUser {
     pub permissions: Vec<Permission>,
     /// Existing roles to grant.
     pub roles: Vec<String>,
+    /// Whether it is for the JSON gateway. It then gets a random password, and a certificate that identifies no user.
+    pub is_for_gateway: bool,
     /// How long its certificate is valid.
     pub validity: Duration,
 }
 
 impl ClusterFolder {
     /// Creates the user unless the cluster has it, adds the permissions and roles, and writes its profile. Returns the
-    /// profile's folder.
+    /// profile's folder. A new user shares neither permissions nor certificates with an earlier one of the same name.
     ///
     /// # Errors
     /// The profile is written last, so the same call can be repeated after any error.
     pub async fn add_user(&self, client: &Client, user: NewUser) -> Result<PathBuf> {
         let name = checked_name(&user.name)?;
+        let validity = check_validity(user.validity)?;
         let folder = self.path.join(name);
         files::refuse_existing(&folder)?;
         let admin = ConnectOptions::from_profile(ClusterFolder::admin(&self.path))?;
-        let profile = self.profile(name, &admin.endpoints, user.validity)?;
         let existing = client.roles().await?.roles;
         let mut roles = user.roles;
         if let Some(missing) = roles
@@ -42,9 +47,40 @@ impl ClusterFolder {
         {
             return Err(Error::NoRole(missing.clone()));
         }
-        unless_it_exists(client.add_user_without_password(name).await)?;
+        let users = client.users().await?.users;
+        let own = format!("user-{name}");
+        if !user.permissions.is_empty() && existing.contains(&own) && !roles.contains(&own) {
+            delete_if_abandoned(client, &own, name, &users).await?;
+        }
+
+        let earlier = self
+            .of_all_certificates(client, CaKind::Clients, name, None)
+            .await?;
+        let subject = Subject {
+            has_common_name: !user.is_for_gateway,
+            ..Subject::new(name, earlier.valid_from)
+        };
+        let mut contents = self.profile(subject, &admin.endpoints, validity)?;
+        let is_new = !users.iter().any(|it| it == name);
+        if is_new {
+            // An earlier release or etcd may have deleted a user of this name, and revoked nothing.
+            let cluster = None;
+            self.store(client, &Revocation { cluster, ..earlier })
+                .await?;
+        }
+        if user.is_for_gateway {
+            let password = format!("{:032x}", u128::from_le_bytes(random()?));
+            match is_new {
+                true => client.add_user(name, &password).await?,
+                false => client.change_password(name, &password).await?,
+            };
+            contents.push((profile::USER, format!("{name}\n")));
+            contents.push((profile::PASSWORD, format!("{password}\n")));
+        } else {
+            unless_it_exists(client.add_user_without_password(name).await)?;
+        }
+
         if !user.permissions.is_empty() {
-            let own = format!("user-{name}");
             unless_it_exists(client.add_role(&own).await)?;
             for permission in user.permissions {
                 client.grant_permission(&own, permission).await?;
@@ -54,14 +90,65 @@ impl ClusterFolder {
         for role in roles {
             client.grant_role(name, role).await?;
         }
-        files::create_folder(&folder, &profile)?;
+        files::create_folder(&folder, &contents)?;
         Ok(folder)
+    }
+
+    /// Writes the administrator's profile again after it was lost. Needs no running member. Returns its folder.
+    ///
+    /// # Errors
+    /// [`Error::AdminExists`], [`Error::NoEndpoints`], or a member's configuration is unreadable.
+    pub fn reissue_admin(&self, validity: Duration) -> Result<PathBuf> {
+        let folder = ClusterFolder::admin(&self.path);
+        files::refuse_existing(&folder).map_err(|_| Error::AdminExists(folder.clone()))?;
+        let members = self.folders_with(CONFIGURATION)?;
+        let urls = members
+            .iter()
+            .map(|it| Ok(Configuration::read(it)?.client_url));
+        let endpoints = urls.collect::<Result<Vec<_>>>()?;
+        if endpoints.is_empty() {
+            return Err(Error::NoEndpoints(self.path.clone()));
+        }
+        let subject = Subject::new(ROOT, self.next_generation(ROOT, [])?);
+        files::create_folder(&folder, &self.profile(subject, &endpoints, validity)?)?;
+        Ok(folder)
+    }
+
+    /// The configuration files that turn the JSON gateway off, as those of earlier releases do.
+    ///
+    /// # Errors
+    /// One is unreadable.
+    pub fn without_gateway(&self) -> Result<Vec<PathBuf>> {
+        let mut found = Vec::new();
+        for folder in self.folders_with(CONFIGURATION)? {
+            if Configuration::read(&folder)?.gateway == Some(false.into()) {
+                found.push(folder.join(CONFIGURATION));
+            }
+        }
+        Ok(found)
     }
 }
 
-fn unless_it_exists(added: keystead_client::Result<Header>) -> Result<()> {
-    match added {
-        Err(error) if error.kind != Kind::FailedPrecondition => Err(error.into()),
-        _ => Ok(()),
+/// Deletes the role `own` unless the user `name` has it. It then holds the permissions of a deleted user.
+async fn delete_if_abandoned(
+    client: &Client,
+    own: &str,
+    name: &str,
+    users: &[String],
+) -> Result<()> {
+    let mut holders = Vec::new();
+    for user in users {
+        if client.user(user).await?.roles.iter().any(|it| it == own) {
+            holders.push(user.clone());
+        }
     }
+    if holders.iter().any(|it| it == name) {
+        return Ok(());
+    }
+    if let Some(holder) = holders.pop() {
+        let role = own.to_owned();
+        return Err(Error::RoleInUse { role, holder });
+    }
+    client.delete_role(own).await?;
+    Ok(())
 }

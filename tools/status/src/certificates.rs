@@ -1,7 +1,10 @@
-//! The part of the verdict about certificates that end. It reads the members' metrics, so on etcd it knows only of
-//! those that have made a connection fail.
+//! The part of the verdict about certificates that end. It reads the members' metrics and this client's own files, so
+//! of etcd's certificates it knows only those that have made a connection fail.
 
-use keystead_client::Error;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use keystead_client::{Error, Tls};
+use keystead_tls::{Expiry, Validity};
 
 use crate::cluster::{Cluster, Member};
 use crate::finding::{Finding, Tone};
@@ -31,6 +34,20 @@ pub(crate) fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     due.sort_by(|a, b| a.left_secs.total_cmp(&b.left_secs));
     let (ended, ending) = due.split_at(due.partition_point(|it| it.left_secs <= 0.0));
     [ended, ending].into_iter().filter_map(finding).collect()
+}
+
+/// The finding for this client's own certificate, if that expires soon. An expired one makes connections fail.
+pub(crate) fn own(tls: &Tls, now: SystemTime) -> Option<Finding> {
+    let file = &tls.identity.as_ref()?.certificate;
+    let chain = Validity::read(file).ok()?.into_iter();
+    let due = chain.filter(|it| it.expiry(now) == Expiry::Near);
+    let first = due.min_by_key(|it| it.end_secs)?;
+    finding(&[Certificate {
+        member: "this client",
+        file: &file.to_string_lossy(),
+        subject: &first.subject,
+        left_secs: first.end_secs as f64 - now.duration_since(UNIX_EPOCH).ok()?.as_secs_f64(),
+    }])
 }
 
 fn due_at(member: &Member, now_secs: f64) -> Vec<Certificate<'_>> {

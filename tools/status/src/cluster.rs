@@ -61,6 +61,14 @@ pub struct Space {
     pub quota_bytes: Option<u64>,
 }
 
+impl Member {
+    /// Whether it is known to run a release that does not enforce the revocations of `keystead cert`.
+    pub fn ignores_revocations(&self) -> bool {
+        let metrics = self.metrics.as_ref();
+        metrics.is_some_and(|it| it.value("keystead_certificate_revocations").is_none())
+    }
+}
+
 impl Cluster {
     /// The name of a member, or its id if it is not listed.
     pub fn name_of(&self, id: u64) -> String {

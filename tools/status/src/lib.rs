@@ -49,10 +49,12 @@ impl Report {
         let (cluster, failures) = survey::survey(options).await;
         let mut findings = Vec::from_iter(certificates::refusals(&failures));
         if let Some(cluster) = &cluster {
+            findings.extend(certificates::own(&options.tls, SystemTime::now()));
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
             let mut others = verdict::findings(cluster, now.unwrap_or_default().as_secs_f64());
             others.retain(|it| findings.is_empty() || it.tone != Tone::Good);
             findings.extend(others);
+            findings.sort_by_key(|it| it.tone);
         } else if findings.is_empty() {
             let mistakes = [
                 Kind::InvalidArgument,

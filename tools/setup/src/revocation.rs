@@ -1,0 +1,200 @@
+//! Revokes certificates: stores revocations in the cluster, and keeps a copy in the folder.
+//!
+//! A restore brings back the revocations that its snapshot had. The copy lets the administrator send the later ones again.
+
+use std::path::PathBuf;
+
+use keystead_client::{Access, Client, KeyRange, Kind, Permission, profile};
+use keystead_tls::{CaKind, Revocation};
+
+use crate::authority::holder;
+use crate::cluster_folder::{ClusterFolder, PEER_CERTIFICATE, ROOT};
+use crate::error::{Error, Result, unless_it_exists};
+use crate::files;
+use crate::host::{ADMIN, AUTHORITY, REMOVED, checked_name};
+
+/// The copy, with one revocation on each line.
+const RECORD: &str = "revocations";
+
+/// Which certificates of a member or user to revoke.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Revoked {
+    /// All that have been issued.
+    All,
+    /// All except those for the key in its folder.
+    Superseded,
+}
+
+impl ClusterFolder {
+    /// Revokes certificates of the members and users with these names. Returns the revocations.
+    ///
+    /// # Errors
+    /// All names are checked before the first is revoked. After [`Error::Cluster`], repeat the call.
+    pub async fn revoke(
+        &self,
+        client: &Client,
+        names: &[String],
+        which: Revoked,
+    ) -> Result<Vec<Revocation>> {
+        let mut revocations = Vec::new();
+        for name in names {
+            revocations.push(self.revocation_of(client, name, which).await?);
+        }
+        for revocation in &revocations {
+            self.store(client, revocation).await?;
+        }
+        Ok(revocations)
+    }
+
+    /// Sends all recorded revocations to the cluster again, and returns them.
+    ///
+    /// # Errors
+    /// The record is damaged. After [`Error::Cluster`], repeat the call.
+    pub async fn revoke_again(&self, client: &Client) -> Result<Vec<Revocation>> {
+        let recorded = self.recorded()?;
+        for revocation in &recorded {
+            send(client, revocation).await?;
+        }
+        Ok(recorded)
+    }
+
+    /// A generation for `name` that is above all `known` ones, and that no recorded revocation covers.
+    pub(crate) fn next_generation(
+        &self,
+        name: &str,
+        known: impl IntoIterator<Item = u64>,
+    ) -> Result<u64> {
+        let recorded = self.recorded()?.into_iter().filter(|it| it.name == name);
+        let known = recorded.map(|it| it.valid_from).chain(known);
+        Ok(Revocation::next_generation(known))
+    }
+
+    /// The revocation of all certificates that exist for `name`. The next certificate may have its `valid_from`.
+    pub(crate) async fn of_all_certificates(
+        &self,
+        client: &Client,
+        kind: CaKind,
+        name: &str,
+        generation_in_folder: Option<u64>,
+    ) -> Result<Revocation> {
+        let stored = stored(client).await?.into_iter();
+        let known = stored.filter(|it| it.name == name).map(|it| it.valid_from);
+        let valid_from = self.next_generation(name, known.chain(generation_in_folder))?;
+        Ok(self.older_than(kind, name, valid_from))
+    }
+
+    /// Records a revocation, and stores it in the cluster.
+    pub(crate) async fn store(&self, client: &Client, revocation: &Revocation) -> Result<()> {
+        let mut recorded = self.recorded()?;
+        recorded.retain(|earlier| !revocation.includes(earlier));
+        let lines = recorded
+            .iter()
+            .chain([revocation])
+            .map(|it| format!("{it}\n"));
+        files::replace(&self.record(), &String::from_iter(lines))?;
+        send(client, revocation).await
+    }
+
+    async fn revocation_of(
+        &self,
+        client: &Client,
+        name: &str,
+        which: Revoked,
+    ) -> Result<Revocation> {
+        let name = match name {
+            ROOT | ADMIN => ADMIN,
+            name => checked_name(name)?,
+        };
+        let folder = self.path.join(name);
+        let certificates = [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| folder.join(it));
+        let current = certificates.iter().find(|it| it.exists());
+        match (current.map(|file| holder(file)).transpose()?, which) {
+            (Some(it), Revoked::Superseded) => {
+                Ok(self.older_than(it.ca.kind, &it.name, it.generation))
+            }
+            (None, Revoked::Superseded) => Err(Error::NoCertificates(folder)),
+            (_, Revoked::All) if name == ADMIN => Err(Error::LastAdmin),
+            (Some(it), Revoked::All) => {
+                let generation = Some(it.generation);
+                self.of_all_certificates(client, it.ca.kind, &it.name, generation)
+                    .await
+            }
+            (None, Revoked::All) => {
+                let kind = self.kind_without_folder(client, name).await?;
+                self.of_all_certificates(client, kind, name, None).await
+            }
+        }
+    }
+
+    async fn kind_without_folder(&self, client: &Client, name: &str) -> Result<CaKind> {
+        let members = client.members().await?.members;
+        if client.users().await?.users.iter().any(|it| it == name) {
+            Ok(CaKind::Clients)
+        } else if members.iter().any(|it| it.name == name)
+            || self.path.join(REMOVED).join(name).exists()
+        {
+            Ok(CaKind::Members)
+        } else {
+            Err(Error::NoHolder(name.to_owned()))
+        }
+    }
+
+    fn older_than(&self, kind: CaKind, name: &str, valid_from: u64) -> Revocation {
+        Revocation {
+            kind,
+            name: name.to_owned(),
+            cluster: self.authority(kind).ca_name().map(|it| it.cluster),
+            valid_from,
+            unless_member: None,
+        }
+    }
+
+    fn recorded(&self) -> Result<Vec<Revocation>> {
+        let file = self.record();
+        if !file.try_exists().map_err(Error::at(&file))? {
+            return Ok(Vec::new());
+        }
+        let text = std::fs::read_to_string(&file).map_err(Error::at(&file))?;
+        let parse = |(number, line): (usize, &str)| {
+            let damaged = || Error::damaged(&file, format!("line {number} is not a revocation"));
+            Revocation::parse(line.as_bytes()).ok_or_else(damaged)
+        };
+        (1..).zip(text.lines()).map(parse).collect()
+    }
+
+    fn record(&self) -> PathBuf {
+        self.path.join(AUTHORITY).join(RECORD)
+    }
+}
+
+async fn stored(client: &Client) -> Result<Vec<Revocation>> {
+    let permissions = match client.role(Revocation::ROLE).await {
+        Err(error) if error.kind == Kind::NotFound => Vec::new(),
+        role => role?.permissions,
+    };
+    let parsed = permissions
+        .iter()
+        .filter_map(|it| Revocation::parse(&it.keys.key));
+    Ok(parsed.collect())
+}
+
+/// Stores a revocation, and then deletes those that it includes, so that the role does not grow with each new key.
+async fn send(client: &Client, revocation: &Revocation) -> Result<()> {
+    let earlier = stored(client).await?;
+    if earlier.iter().any(|it| it.includes(revocation)) {
+        return Ok(());
+    }
+    unless_it_exists(client.add_role(Revocation::ROLE).await)?;
+    let permission = Permission {
+        access: Access::Read,
+        keys: KeyRange::key(revocation.to_string()),
+    };
+    client
+        .grant_permission(Revocation::ROLE, permission)
+        .await?;
+    for included in earlier.iter().filter(|it| revocation.includes(it)) {
+        let keys = KeyRange::key(included.to_string());
+        client.revoke_permission(Revocation::ROLE, keys).await?;
+    }
+    Ok(())
+}

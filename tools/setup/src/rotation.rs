@@ -1,0 +1,155 @@
+//! Replaces both certificate authorities (CAs) without downtime. After each step the administrator copies the changed files
+//! to all hosts. The files of one step work together with those of the step before, and each step can be repeated.
+//!
+//! ```text
+//!            trusted       signs    in authority/
+//! prepare    old and new   old      ca.key is the old key, next-ca.key the new one
+//! switch     old and new   new      ca.key is the new key
+//! finish     new           new
+//! ```
+
+use std::path::PathBuf;
+
+use keystead_tls::CaKind;
+
+use crate::authority::{Authority, random_id};
+use crate::cluster_folder::{CLIENT_CA, CLIENT_CA_KEY, ClusterFolder, PEER_CA, PEER_CA_KEY};
+use crate::error::{Error, Result};
+use crate::files;
+use crate::host::AUTHORITY;
+use crate::renewal::{ISSUED, Renewal};
+
+/// A step of a rotation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RotationStep {
+    /// Creates the new CAs, and adds them to all files of trusted certificates.
+    Prepare,
+    /// Signs all certificates with the new CAs, and deletes the old CAs' keys.
+    Switch,
+    /// Removes the old CAs from all files of trusted certificates.
+    Finish,
+}
+
+/// The files of one CA in `authority/`.
+struct CaFiles {
+    kind: CaKind,
+    bundle: PathBuf,
+    key: PathBuf,
+    next_key: PathBuf,
+}
+
+impl ClusterFolder {
+    /// Performs one step. Returns the folders whose `.crt` files must be copied.
+    ///
+    /// # Errors
+    /// After [`Error::RotationOrder`] nothing has changed. After an error in writing, repeat the step.
+    pub fn rotate(self, step: RotationStep) -> Result<Vec<PathBuf>> {
+        let cas = self.ca_files();
+        match step {
+            RotationStep::Prepare => self.prepare(&cas)?,
+            RotationStep::Switch => self.switch(&cas)?,
+            RotationStep::Finish => self.finish(&cas)?,
+        }
+        let changed = ClusterFolder::open(&self.path)?;
+        match step {
+            RotationStep::Switch => changed.renew(&Renewal::default()),
+            RotationStep::Prepare | RotationStep::Finish => changed.distribute_bundles(),
+        }
+    }
+
+    fn prepare(&self, cas: &[CaFiles]) -> Result<()> {
+        if cas
+            .iter()
+            .any(|ca| self.trusts_two(ca) && !ca.next_key.exists())
+        {
+            return Err(Error::RotationOrder(
+                "an earlier rotation is under way; complete it with `switch` and `finish`",
+            ));
+        }
+        // A key without a certificate in the bundle is left from an interrupted step, and is replaced.
+        for ca in cas.iter().filter(|ca| !self.trusts_two(ca)) {
+            let current = self.authority(ca.kind);
+            let name = current
+                .ca_name()
+                .ok_or_else(|| Error::Foreign(ca.bundle.clone()))?;
+            let next = Authority::new(format!("{} {}", name.common_name(), random_id()?))?;
+            files::replace(&ca.next_key, &next.key_pem())?;
+            files::replace(&ca.bundle, &(current.bundle() + &next.bundle()))?;
+        }
+        Ok(())
+    }
+
+    fn switch(&self, cas: &[CaFiles]) -> Result<()> {
+        if !cas.iter().all(|ca| self.trusts_two(ca)) {
+            return Err(Error::RotationOrder(
+                "run `prepare` first, and copy its files",
+            ));
+        }
+        for ca in cas.iter().filter(|ca| ca.next_key.exists()) {
+            // The old key must not be lost to an unusable one.
+            Authority::read(&ca.bundle, &ca.next_key)?;
+            files::rename(&ca.next_key, &ca.key)?;
+        }
+        Ok(())
+    }
+
+    fn finish(&self, cas: &[CaFiles]) -> Result<()> {
+        let mut is_switched = cas.iter().all(|ca| !ca.next_key.exists());
+        for folder in self.holders()? {
+            for (name, _, kind, _) in ISSUED {
+                let file = folder.join(name);
+                is_switched &= !file.exists() || self.authority(kind).has_signed(&file)?;
+            }
+        }
+        if !is_switched {
+            return Err(Error::RotationOrder(
+                "run `switch` first, and copy its files",
+            ));
+        }
+        for ca in cas {
+            let mut authority = Authority::read(&ca.bundle, &ca.key)?;
+            authority.others.clear();
+            files::replace(&ca.bundle, &authority.bundle())?;
+        }
+        Ok(())
+    }
+
+    fn distribute_bundles(&self) -> Result<Vec<PathBuf>> {
+        let folders = self.holders()?;
+        let mut bundles = Vec::new();
+        for folder in &folders {
+            for (name, _, kind, bundle) in ISSUED {
+                let (file, authority) = (folder.join(name), self.authority(kind));
+                if !file.exists() {
+                    continue;
+                }
+                if !authority.has_signed(&file)? {
+                    return Err(Error::Foreign(file));
+                }
+                bundles.push((folder.join(bundle), authority.bundle()));
+            }
+        }
+        for (file, bundle) in &bundles {
+            files::replace(file, bundle)?;
+        }
+        Ok(folders)
+    }
+
+    fn trusts_two(&self, ca: &CaFiles) -> bool {
+        !self.authority(ca.kind).others.is_empty()
+    }
+
+    fn ca_files(&self) -> [CaFiles; 2] {
+        let folder = self.path.join(AUTHORITY);
+        let names = [
+            (CaKind::Clients, CLIENT_CA, CLIENT_CA_KEY),
+            (CaKind::Members, PEER_CA, PEER_CA_KEY),
+        ];
+        names.map(|(kind, bundle, key)| CaFiles {
+            kind,
+            bundle: folder.join(bundle),
+            key: folder.join(key),
+            next_key: folder.join(format!("next-{key}")),
+        })
+    }
+}
