@@ -7,6 +7,8 @@ use anstyle::{AnsiColor, Style};
 use keystead_client::{Error, Kind, Outcome};
 use keystead_status::tells_of_ended_certificate;
 
+use keystead_server::tls::redact;
+
 use crate::terminal::escape;
 
 const RED: Style = AnsiColor::Red.on_default().bold();
@@ -133,12 +135,12 @@ impl CommandError {
     /// Prints the message as etcdctl does, followed by advice.
     pub fn report(self, endpoints: &[String]) -> ExitCode {
         if !self.message.is_empty() {
-            let message = escape(self.message.as_bytes());
+            let message = escape(redact(&self.message).as_bytes());
             // The error output may be the one that failed.
             let _ = writeln!(anstream::stderr(), "{RED}Error:{RED:#} {message}");
         }
         for line in self.advice(endpoints) {
-            anstream::eprintln!("  {BOLD}->{BOLD:#} {line}");
+            anstream::eprintln!("  {BOLD}->{BOLD:#} {}", redact(&line));
         }
         ExitCode::from(self.exit.code())
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use keystead_client::bytes::Bytes;
+use keystead_client::text_file::read_secret;
 use keystead_client::{
     CallOptions, Client, ConnectOptions, Credentials, Identity, Tls, look_up_endpoints,
     split_endpoints,
@@ -66,10 +67,17 @@ impl Context {
             globals.key.as_deref(),
         )?;
         let has_profile_endpoints = globals.profile.is_some() && endpoints.is_empty();
+        let mut login = credentials(
+            globals.user.as_deref(),
+            globals.password.as_deref(),
+            globals.password_file.as_deref(),
+            "Password: ",
+        )?;
         if let Some(folder) = &globals.profile {
             let profile = ConnectOptions::from_profile(folder)?;
             files.ca = files.ca.or(profile.tls.ca);
             files.identity = files.identity.or(profile.tls.identity);
+            login = login.or(profile.credentials);
             if has_profile_endpoints {
                 endpoints = profile.endpoints;
             }
@@ -80,11 +88,7 @@ impl Context {
                 dangerously_skip_verify: globals.insecure_skip_tls_verify,
                 ..files
             },
-            credentials: credentials(
-                globals.user.as_deref(),
-                globals.password.as_deref(),
-                "Password: ",
-            )?,
+            credentials: login,
             call: CallOptions {
                 deadline: timeout,
                 ..CallOptions::default()
@@ -244,15 +248,25 @@ pub fn tls(ca: Option<&str>, cert: Option<&str>, key: Option<&str>) -> Result<Tl
 /// Returns the user and the password. Prompts for a missing password.
 ///
 /// # Errors
-/// There is no terminal for the prompt.
+/// The file cannot be read, or there is no terminal for the prompt.
 pub fn credentials(
     user: Option<&str>,
     password: Option<&str>,
+    password_file: Option<&Path>,
     prompt: &str,
 ) -> Result<Option<Credentials>> {
     let Some(user) = user.filter(|user| !user.is_empty()) else {
         return Ok(None);
     };
+    if let Some(file) = password_file {
+        // The name is not quoted, because it may be the password itself.
+        let unreadable =
+            |error| CommandError::arguments(format!("cannot read the password file: {error}"));
+        return Ok(Some(Credentials::new(
+            user,
+            read_secret(file).map_err(unreadable)?,
+        )));
+    }
     if let Some(password) = password.filter(|arg| !arg.is_empty()) {
         return Ok(Some(Credentials::new(user, password)));
     }

@@ -43,6 +43,9 @@ pub struct GlobalOptions {
     /// The user's password
     #[arg(long, global = true)]
     pub password: Option<String>,
+    /// File with the user's password. It takes precedence over --password
+    #[arg(long, global = true, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
     /// File with the CA certificates to trust, in PEM format
     #[arg(long, global = true, value_name = "FILE")]
     pub cacert: Option<String>,

@@ -6,6 +6,8 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command};
 
+use keystead_server::tls::{REDACTED, redact};
+
 use crate::command_groups::with_groups;
 use crate::output::print;
 use crate::pflag::plain_switch;
@@ -33,11 +35,36 @@ pub fn refuse(definition: Command, args: &[OsString], mut error: clap::Error) ->
         }
         _ => {}
     }
+    hide_secrets(&mut error);
     // Printing fails only if the output is closed.
     let _ = error.print();
     match error.kind() {
         ErrorKind::DisplayHelp => ExitCode::SUCCESS,
         _ => ExitCode::FAILURE,
+    }
+}
+
+/// Clap quotes the words that it refuses. A header's value may be any token.
+fn hide_secrets(error: &mut clap::Error) {
+    let option = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    let is_header = option.is_some_and(|it| it.starts_with("--check-header"));
+    for kind in [
+        ContextKind::InvalidValue,
+        ContextKind::InvalidArg,
+        ContextKind::InvalidSubcommand,
+    ] {
+        let Some(ContextValue::String(text)) = error.get(kind) else {
+            continue;
+        };
+        let shown = match kind {
+            ContextKind::InvalidValue if is_header && !text.is_empty() => REDACTED.to_owned(),
+            _ => redact(text),
+        };
+        if shown != *text {
+            error.insert(kind, ContextValue::String(shown));
+            // Clap's advice repeats the word.
+            error.remove(ContextKind::Suggested);
+        }
     }
 }
 

@@ -75,6 +75,9 @@ pub struct MakeMirror {
     /// The password of that user
     #[arg(long, value_name = "PASSWORD")]
     dest_password: Option<String>,
+    /// File with that password
+    #[arg(long, value_name = "FILE")]
+    dest_password_file: Option<std::path::PathBuf>,
 }
 
 impl MakeMirror {
@@ -129,6 +132,7 @@ impl MakeMirror {
             credentials: context::credentials(
                 self.dest_user.as_deref(),
                 self.dest_password.as_deref(),
+                self.dest_password_file.as_deref(),
                 "Destination Password: ",
             )?,
             ..context.options.clone()

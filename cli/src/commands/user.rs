@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, ask_password};
 use crate::output::answer::Answer;
+use crate::terminal::report;
 
 /// Manages users
 #[derive(Subcommand)]
@@ -113,6 +114,11 @@ impl User {
                 let usage = "user add command requires user name as its argument";
                 let name = only(&args, usage)?;
                 let (name, password) = match name.split_once(':') {
+                    _ if no_password && !new_user_password.is_empty() => {
+                        return Err(CommandError::arguments(
+                            "--no-password cannot be combined with --new-user-password",
+                        ));
+                    }
                     _ if no_password => (name, None),
                     _ if !new_user_password.is_empty() => (name, Some(new_user_password)),
                     Some(("", _)) => {
@@ -136,7 +142,12 @@ impl User {
             User::Passwd { args, password } => {
                 let usage = "user passwd command requires user name as its argument";
                 let name = only(&args, usage)?;
-                let header = client.change_password(name, password.read(name)?).await?;
+                let password = password.read(name)?;
+                if password.is_empty() {
+                    // The server would store no hash, and no login would succeed.
+                    return Err(CommandError::arguments("empty password"));
+                }
+                let header = client.change_password(name, password).await?;
                 (header, "Password updated".to_owned())
             }
             User::GrantRole { args } => {
@@ -192,11 +203,12 @@ impl Password {
         if !self.interactive {
             let mut line = String::new();
             stdin().read_line(&mut line)?;
-            return Ok(line
-                .split_whitespace()
-                .next()
-                .unwrap_or_default()
-                .to_owned());
+            let mut words = line.split_whitespace();
+            let password = words.next().unwrap_or_default();
+            if words.next().is_some() {
+                report("Warning: as in etcdctl, only the first word of the line is the password");
+            }
+            return Ok(password.to_owned());
         }
         let ask = |prompt: String| {
             ask_password(&prompt).map_err(|failure| CommandError::arguments(failure.message()))

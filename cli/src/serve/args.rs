@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use keystead_server::config::is_secret_flag;
 
 use crate::serve::file;
 use crate::serve::flag::Effect;
 use crate::serve::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
 use crate::serve::given::{self, Given, Origin, Refusal, variable};
+use crate::serve::security_settings::concerns_security;
 use crate::serve::value::{self, Kind};
 
 /// Why the arguments start no member.
@@ -85,17 +87,19 @@ pub fn read(
     words: impl Iterator<Item = String>,
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<Given, Unusable> {
-    let words = std::iter::once(program.to_owned()).chain(words.map(long_form));
+    let words = Vec::from_iter(std::iter::once(program.to_owned()).chain(words.map(long_form)));
     let matches = command(program)
-        .try_get_matches_from(words)
-        .map_err(unusable)?;
+        .try_get_matches_from(&words)
+        .map_err(|error| unusable(error, &words))?;
     let mut variables: BTreeMap<String, String> = environment
         .filter(|(name, value)| name.starts_with("ETCD_") && !value.is_empty())
         .collect();
     // Kubernetes and container images often set this variable. It must not turn the start into
     // `--version`.
     variables.remove(&variable(VERSION));
-    read_all(&matches, variables).map_err(Unusable::Refused)
+    let mut given = read_all(&matches, variables).map_err(Unusable::Refused)?;
+    given.read_password_files().map_err(Unusable::Refused)?;
+    Ok(given)
 }
 
 fn read_all(
@@ -123,13 +127,46 @@ fn read_all(
     }
     let file = last(CONFIG_FILE).map(|(_, path)| (*path).to_owned());
     if let Some(path) = file.or_else(|| variables.remove(&variable(CONFIG_FILE))) {
-        return file::read(&path);
+        let given = file::read(&path)?;
+        refuse_ignored_security(&given, &flags, &variables)?;
+        return Ok(given);
     }
     for (name, text) in flags {
         given.take(name, text, Origin::Flag)?;
     }
     read_variables(&mut given, matches, variables)?;
     Ok(given)
+}
+
+/// Beside a configuration file, flags and variables have no effect. Refuses those that ask for a protection which the file
+/// does not set. Images export such variables with their defaults, or with the values that the file has too.
+fn refuse_ignored_security(
+    file: &Given,
+    flags: &[(&str, &str)],
+    variables: &BTreeMap<String, String>,
+) -> Result<(), Refusal> {
+    // The kind of token protects nothing, and Bitnami's chart always exports it.
+    let protects = |name: &str| concerns_security(name) && !name.starts_with("auth-token");
+    for (name, flag) in TABLE.names().filter(|(name, _)| protects(name)) {
+        let as_flag = flags
+            .iter()
+            .rfind(|(it, _)| *it == name)
+            .map(|(_, text)| (format!("--{name}"), *text));
+        let as_variable = || Some((variable(name), variables.get(&variable(name))?.as_str()));
+        let Some((written, text)) = as_flag.or_else(as_variable) else {
+            continue;
+        };
+        let mut ignored = Given::new(TABLE);
+        ignored.take(name, text, Origin::Flag).ok();
+        let is_missing = match flag.kind() {
+            Kind::Switch => !file.is_changed(flag.name),
+            _ => file.text(flag.name).is_none(),
+        };
+        if ignored.is_changed(flag.name) && is_missing {
+            return Err(format!("{written} would be ignored beside --config-file; move this security setting into the file").into());
+        }
+    }
+    Ok(())
 }
 
 /// Adds the environment variables. As in etcd, a flag and its variable must not both be set.
@@ -144,7 +181,7 @@ fn read_variables(
             continue;
         };
         if matches.contains_id(name) {
-            let text = if given::is_secret(name) { "..." } else { &text };
+            let text = if is_secret_flag(name) { "..." } else { &text };
             return Err(Refusal::Invalid(format!(
                 "conflicting environment variable \"{variable}\" is shadowed by corresponding command-line flag \
                  (either unset environment variable or disable flag): {variable}={text}"
@@ -160,7 +197,7 @@ fn read_variables(
 }
 
 /// Converts clap's error to Go's message.
-fn unusable(error: clap::Error) -> Unusable {
+fn unusable(error: clap::Error, words: &[String]) -> Unusable {
     let named = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
@@ -172,8 +209,15 @@ fn unusable(error: clap::Error) -> Unusable {
         .split(['=', ' ', '['])
         .next()
         .unwrap_or_default();
+    let has_secret = |word: &String| is_secret_flag(word.split('=').next().unwrap_or_default());
     match error.kind() {
         ErrorKind::DisplayHelp => Unusable::Help(error),
+        ErrorKind::UnknownArgument
+            if !argument.starts_with('-') && words.iter().any(has_secret) =>
+        {
+            let sentence = "an argument is not a valid flag; put a password with spaces in quotes";
+            Unusable::Refused(Refusal::Invalid(sentence.to_owned()))
+        }
         ErrorKind::UnknownArgument if !argument.starts_with('-') || argument == "-" => {
             Unusable::Refused(Refusal::Invalid(format!(
                 "{argument:?} is not a valid flag"
@@ -225,6 +269,22 @@ mod tests {
 
     fn usage(sentence: &str) -> Result<(), Refusal> {
         Err(Refusal::Usage(sentence.to_owned()))
+    }
+
+    #[test]
+    fn a_security_setting_beside_the_file_is_refused_unless_the_file_has_it() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, "client-transport-security: {cert-file: a}").expect("written");
+        let with_file = format!("--config-file={}", file.path().display());
+        for (flag, variable, is_refused) in [
+            ("--require-auth", ("ETCD_NAME", "m1"), true),
+            ("--name=m1", ("ETCD_CLIENT_CRL_FILE", "a"), true),
+            ("--cert-file=a", ("ETCD_CLIENT_CERT_AUTH", "false"), false),
+            ("--name=m1", ("ETCD_AUTH_TOKEN", "jwt"), false),
+        ] {
+            let read = given(&[&with_file, flag], &[variable]);
+            assert_eq!(read.is_err(), is_refused, "{flag} {variable:?}");
+        }
     }
 
     #[test]
@@ -327,7 +387,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(&file, "max-txn-ops: 9").expect("written");
         let path = file.path().to_str().expect("a name of text");
-        let words = ["--name", "m1", "--auto-tls"];
+        let words = ["--name", "m1", "--force-new-cluster"];
         let variables = [("ETCD_CONFIG_FILE", path), ("ETCD_NAME", "m2")];
         let given = given(&words, &variables).expect("valid");
         assert_eq!(

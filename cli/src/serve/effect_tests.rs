@@ -29,11 +29,13 @@ const CONTEXTS: [&str; 10] = [
 const NEVER_USED: [&str; 2] = ["client-cert-file", "client-key-file"];
 
 /// The first two are read before all others, in `args.rs`. The third asks for what is always so, and
-/// causes a warning if it is false.
-const TESTED_ELSEWHERE: [&str; 3] = [
+/// causes a warning if it is false. `args.rs` turns the last two into the flags for the passwords.
+const TESTED_ELSEWHERE: [&str; 5] = [
     VERSION,
     CONFIG_FILE,
     "experimental-enable-lease-checkpoint-persist",
+    "standby-password-file",
+    "discovery-password-file",
 ];
 
 /// A valid value that is neither the default nor that in a context.

@@ -2,18 +2,20 @@
 //! variables.
 //!
 //! As in etcd, keys are the names of flags in any case, unknown keys have no effect, and null
-//! counts as absent. Values must have the flag's type. A duration is a number of nanoseconds, or a
-//! text such as `5s`.
+//! counts as absent. An unknown key that concerns security is an error. Values must have the flag's
+//! type. A duration is a number of nanoseconds, or a text such as `5s`.
 
 use std::fs::File;
 use std::io::Read;
 use std::path;
 
 use keystead_client::text_file::decode;
+use keystead_server::config::is_secret_flag;
 use serde_json::{Map, Number, Value};
 
 use crate::serve::flags::{CONFIG_FILE, TABLE, VERSION};
-use crate::serve::given::{Given, Origin, Refusal, is_secret};
+use crate::serve::given::{Given, Origin, Refusal};
+use crate::serve::security_settings::{concerns_security, line_of};
 use crate::serve::value::Kind;
 use crate::serve::yaml;
 
@@ -35,6 +37,9 @@ const OBJECTS: &[(&str, Keys)] = &[
             ("client-cert-auth", "client-cert-auth"),
             ("trusted-ca-file", "trusted-ca-file"),
             ("auto-tls", "auto-tls"),
+            // The name up to etcd 3.3, which Bitnami's image still writes.
+            ("ca-file", "trusted-ca-file"),
+            ("crl-file", "client-crl-file"),
             ("allowed-cn", "client-cert-allowed-cn"),
             ("allowed-hostname", "client-cert-allowed-hostname"),
         ],
@@ -49,6 +54,8 @@ const OBJECTS: &[(&str, Keys)] = &[
             ("client-cert-auth", "peer-client-cert-auth"),
             ("trusted-ca-file", "peer-trusted-ca-file"),
             ("auto-tls", "peer-auto-tls"),
+            ("ca-file", "peer-trusted-ca-file"),
+            ("crl-file", "peer-crl-file"),
             ("allowed-cn", "peer-cert-allowed-cn"),
             ("allowed-hostname", "peer-cert-allowed-hostname"),
             (
@@ -103,6 +110,9 @@ const SNAPSHOT_ENTRIES: (&str, &str) = (
     "experimental-snapshot-catchup-entries",
 );
 
+/// etcd accepts this key for both ports, and uses it only for the peer port.
+const UNUSED_BY_ETCD: &str = "client-transport-security.skip-client-san-verification";
+
 /// The one key that is no flag. With it, a folder with the file and its certificates works wherever it is copied.
 const PATHS_FROM_FILE: &str = "paths-from-this-file";
 
@@ -142,6 +152,10 @@ fn parse(text: &str) -> Result<Given, Refusal> {
         Value::Object(options) => take_all(&mut given, options)?,
         _ => return Err("not a map of options".to_owned().into()),
     }
+    if let Some((key, why)) = given.ignored_security.first() {
+        let line = line_of(text, key).map_or_else(String::new, |line| format!("line {line}: "));
+        return Err(format!("{line}{key}: {why}; no security setting is ignored").into());
+    }
     Ok(given)
 }
 
@@ -173,7 +187,8 @@ fn take_object(given: &mut Given, object: &str, keys: Keys, value: Value) -> Res
     let inner = match value {
         Value::Null => return Ok(()),
         Value::Object(inner) => inner,
-        other => return Err(unfit(object, &other, "a map")),
+        // The value may be a password.
+        _ => return Err(unfit(object, &"...".into(), "a map")),
     };
     for (key, value) in inner {
         let whole = format!("{object}.{key}");
@@ -181,7 +196,10 @@ fn take_object(given: &mut Given, object: &str, keys: Keys, value: Value) -> Res
             take_object(given, &whole, keys, value)?;
             continue;
         }
-        let name = keys.iter().find(|(known, _)| *known == key.to_lowercase());
+        let key = key.to_lowercase();
+        let name = keys
+            .iter()
+            .find(|(known, flag)| *known == key || *flag == key);
         take(given, &whole, name.map_or("", |(_, flag)| flag), &value)?;
     }
     Ok(())
@@ -194,19 +212,35 @@ fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), R
         .filter(|_| name != VERSION && name != CONFIG_FILE);
     let (kind, text) = match flag.map(|(_, flag)| flag.kind()) {
         Some(Kind::Ignored) | None => {
+            // A missing space makes the value a part of the key.
+            let key = key.split([':', '=']).next().unwrap_or_default();
+            if concerns_security(key) && !value.is_null() && value != "" && key != UNUSED_BY_ETCD {
+                given
+                    .ignored_security
+                    .push((key.to_owned(), "unknown or misplaced option"));
+            }
             let warning = format!("unknown option {key:?} in the configuration file");
             given.warnings.push(warning);
             return Ok(());
         }
         Some(kind) if is_default(kind, name, value) => return Ok(()),
         Some(kind) => {
-            let hidden = is_secret(name).then(|| Value::from("..."));
+            let hidden = is_secret_flag(name).then(|| Value::from("..."));
             let shown = hidden.as_ref().unwrap_or(value);
             let text =
                 as_flag(kind, value).ok_or_else(|| unfit(key, shown, expected_type(kind)))?;
             (kind, text)
         }
     };
+    if concerns_security(key) && given.text(name).is_some_and(|other| other != text) {
+        if text.is_empty() {
+            return Ok(());
+        }
+        given.ignored_security.push((
+            key.to_owned(),
+            "another key gives this option another value",
+        ));
+    }
     // As in etcd, an empty list of URLs in a file means the default.
     if kind != Kind::Urls || !text.is_empty() {
         given.take(name, &text, Origin::File)?;
@@ -432,8 +466,55 @@ mod tests {
     }
 
     #[test]
+    fn a_security_setting_is_used_or_refused_with_its_line() {
+        for (port, key, flag) in [
+            ("client", "crl-file", "client-crl-file"),
+            ("client", "client-crl-file", "client-crl-file"),
+            ("peer", "crl-file", "peer-crl-file"),
+            ("peer", "peer-cert-file", "peer-cert-file"),
+        ] {
+            let given = parse(&format!("{port}-transport-security: {{{key}: a}}")).expect(key);
+            assert_eq!(given.get(flag), Some("a"));
+        }
+        for (text, start) in [
+            ("name: a\nrequre-auth: true", "line 2: requre-auth"),
+            (
+                "client-transport-securty:\n  cert-file: a",
+                "line 1: client-transport-securty",
+            ),
+            (
+                "peer-transport-security:\n  crl-file: a\ncrl-file: a",
+                "line 3: crl-file",
+            ),
+            (
+                "peer-transport-security:\n  # nope\n  nope: 1",
+                "line 3: peer-transport-security.nope",
+            ),
+            (
+                "peer-transport-security:\n  client-crl-file: a",
+                "line 2: peer",
+            ),
+            (
+                "client-transport-security: {tls-min-version: TLS1.3}",
+                "line 1: client",
+            ),
+            (
+                "client-cert-auth: true\nclient-transport-security:\n  client-cert-auth: false",
+                "line 3: client",
+            ),
+        ] {
+            let Err(Refusal::Invalid(sentence)) = parse(text) else {
+                panic!("{text} is accepted");
+            };
+            assert!(sentence.starts_with(start), "{text}: {sentence}");
+        }
+        parse("client-transport-security: {skip-client-san-verification: true, nope: null}")
+            .expect("etcd's");
+    }
+
+    #[test]
     fn unknown_keys_cause_warnings_and_an_empty_file_is_valid() {
-        let text = "no-such-option: 5\nclient-transport-security: {nope: 5}\nvv: 1\nversion: true";
+        let text = "no-such-option: 5\nsocket-options: {nope: 5}\nvv: 1\nversion: true";
         assert_eq!(parse(text).expect("valid").warnings.len(), 4);
         let tagged = parse("name: m1\ndata-dir: !data dir")
             .expect("valid")

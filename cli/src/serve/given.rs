@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use keystead_client::text_file::read_secret;
+
 use crate::serve::flag::{Effect, Table};
 use crate::serve::value::{self, Kind};
 
@@ -18,6 +20,8 @@ pub struct Given {
     /// Warnings about flags without effect and unknown variables. They are logged once the log is
     /// set up.
     pub warnings: Vec<String>,
+    /// The keys of the configuration file that concern security and would have no effect, each with the reason.
+    pub ignored_security: Vec<(String, &'static str)>,
     /// The configuration file, if all values come from one.
     pub file: Option<String>,
     /// Whether that file asks that relative paths count from its folder.
@@ -68,6 +72,7 @@ impl Given {
             values: BTreeMap::new(),
             written: BTreeMap::new(),
             warnings: Vec::new(),
+            ignored_security: Vec::new(),
             file: None,
             has_paths_from_file: false,
             version: false,
@@ -124,6 +129,26 @@ impl Given {
                 value.text = folder.join(&value.text).to_string_lossy().into_owned();
             }
         }
+    }
+
+    /// Gives each password flag the contents of the file that its twin `--NAME-file` specifies.
+    ///
+    /// # Errors
+    /// Both flags are set, or the file cannot be read. The text has no value, which may be the password itself.
+    pub fn read_password_files(&mut self) -> Result<(), Refusal> {
+        for name in ["standby-password", "discovery-password"] {
+            let Some(file) = self.text(&format!("{name}-file")) else {
+                continue;
+            };
+            if self.text(name).is_some() {
+                return Err(format!("cannot set both --{name} and --{name}-file").into());
+            }
+            let password = read_secret(Path::new(file));
+            let password = password
+                .map_err(|error| format!("cannot read the file of --{name}-file: {error}"))?;
+            self.take(name, &password, Origin::File)?;
+        }
+        Ok(())
     }
 
     /// Returns the last value of a flag, if it is set.
@@ -193,7 +218,7 @@ impl Given {
     }
 
     /// Whether a flag is set to something other than its default. Templates often write the default.
-    fn is_changed(&self, name: &str) -> bool {
+    pub fn is_changed(&self, name: &str) -> bool {
         let (Some(text), Some((_, flag))) = (self.text(name), self.table.find(name)) else {
             return false;
         };
@@ -228,11 +253,6 @@ pub fn check(name: &str, kind: Kind, text: &str, origin: Origin) -> Result<(), R
         return Ok(());
     }
     value::check(kind, text).map_err(|why| unreadable(name, kind, text, origin, &why))
-}
-
-/// Whether the value of a flag may contain a password, so that no message may show it.
-pub fn is_secret(name: &str) -> bool {
-    name.ends_with("password") || name.ends_with("-user")
 }
 
 /// Returns the name of a flag's environment variable.

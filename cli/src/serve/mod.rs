@@ -15,6 +15,7 @@ mod greeting;
 mod logging;
 mod notify;
 mod rotation;
+mod security_settings;
 pub mod url;
 pub mod value;
 mod yaml;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 
+use keystead_server::tls::redact;
 use keystead_server::{Config, RunningMember, StartError};
 use keystead_standby::SourceReplicator;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -116,7 +118,7 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
         );
     }
     for warning in config::warnings(given, &start.config) {
-        warn!("{warning}");
+        warn!("{}", redact(&warning));
     }
     Ok(start)
 }
@@ -127,6 +129,7 @@ fn refuse(program: &str, refusal: &Refusal) -> ExitCode {
         Refusal::Usage(sentence) => (sentence, 2),
         Refusal::Invalid(sentence) => (sentence, 1),
     };
+    let sentence = redact(sentence);
     if io::stderr().is_terminal() {
         eprintln!("\x1b[31m{program}:\x1b[0m {sentence}");
     } else if code == 2 || logging::start(&Log::default()).is_err() {
@@ -193,7 +196,7 @@ fn run(start: Start) -> ExitCode {
             };
         }
         Err(error) => {
-            error!("{error}");
+            error!("{}", redact(&error.to_string()));
             // As in etcd, a removed member exits with 0, so that a service manager does not restart
             // it again and again.
             return match error {

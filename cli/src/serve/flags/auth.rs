@@ -93,7 +93,8 @@ fn of(given: &Given) -> Result<TokenKind, Refusal> {
         seconds => Duration::from_secs(seconds),
     };
     let text = &given.get_or_default("auth-token");
-    let unusable = |why: String| Refusal::Invalid(format!("--auth-token={text}: {why}"));
+    // The value is not quoted: people write a key in the place of its file.
+    let unusable = |why: String| Refusal::Invalid(format!("--auth-token: {why}"));
     let (kind, options) = decompose(text).map_err(unusable)?;
     match kind {
         "simple" => Ok(TokenKind::Simple { ttl }),
@@ -137,7 +138,9 @@ fn jwt(options: &BTreeMap<&str, &str>) -> Result<Jwt, String> {
         None => JWT_TTL,
     };
     let file = |name: &str| {
-        let read = |path| fs::read(path).map_err(|error| invalid(&format!("open {path}: {error}")));
+        let read = |path| {
+            fs::read(path).map_err(|error| invalid(&format!("open the file of {name}: {error}")))
+        };
         option(name).map(read).transpose()
     };
     let (public, private) = (file("pub-key")?, file("priv-key")?);
@@ -217,7 +220,7 @@ mod tests {
             ),
             (
                 "jwt,sign-method=HS256,priv-key=/no/such".to_owned(),
-                Some("open /no/such: "),
+                Some("open the file of priv-key: "),
             ),
             (
                 format!("jwt,sign-method=HS256,priv-key={path},ttl=x"),

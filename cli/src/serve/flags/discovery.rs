@@ -48,6 +48,12 @@ pub const FLAGS: &[Flag] = &[
         "Password of that user",
     ),
     flag(
+        "discovery-password-file",
+        Kind::Text,
+        "",
+        "File with that password",
+    ),
+    flag(
         "discovery-cacert",
         Kind::Text,
         "",

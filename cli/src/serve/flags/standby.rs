@@ -43,6 +43,12 @@ pub const FLAGS: &[Flag] = &[
         "User at the source, as name or name:password. It needs the role root",
     ),
     flag("standby-password", Kind::Text, "", "Password of that user"),
+    flag(
+        "standby-password-file",
+        Kind::Text,
+        "",
+        "File with that password",
+    ),
 ];
 
 /// Returns how to reach the source, or None if the member has none.

@@ -1,10 +1,12 @@
 //! Opens a bucket of S3, Azure or Google Cloud Storage with the settings in the environment.
 
 use std::env;
+use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_client::text_file::read_secret;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::{AzureConfigKey, MicrosoftAzure, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey};
@@ -61,7 +63,7 @@ pub(crate) fn is_refusal(error: &object_store::Error) -> bool {
 
 fn s3(bucket: &str, instance_credentials: bool) -> Result<AmazonS3, Error> {
     use AmazonS3ConfigKey::*;
-    let mut settings = Settings::of("AWS_");
+    let mut settings = Settings::of("AWS_")?;
     // The client reports half a key itself.
     let sources: [&[_]; 5] = [
         &[AccessKeyId],
@@ -87,7 +89,7 @@ fn s3(bucket: &str, instance_credentials: bool) -> Result<AmazonS3, Error> {
 
 fn azure(container: &str, instance_credentials: bool) -> Result<MicrosoftAzure, Error> {
     use AzureConfigKey::*;
-    let mut settings = Settings::of("AZURE_");
+    let mut settings = Settings::of("AZURE_")?;
     let sources: [&[_]; 5] = [
         &[AccessKey],
         &[SasKey],
@@ -112,7 +114,7 @@ fn azure(container: &str, instance_credentials: bool) -> Result<MicrosoftAzure, 
 
 fn google(bucket: &str, instance_credentials: bool) -> Result<GoogleCloudStorage, Error> {
     use GoogleConfigKey::*;
-    let mut settings = Settings::of("GOOGLE_");
+    let mut settings = Settings::of("GOOGLE_")?;
     let sources: [&[_]; 4] = [
         &[ApplicationCredentials],
         &[ServiceAccount],
@@ -128,10 +130,19 @@ fn google(bucket: &str, instance_credentials: bool) -> Result<GoogleCloudStorage
     settings.check_endpoint(&[BaseUrl], Client)?;
     let builder = GoogleCloudStorageBuilder::new().with_http_connector(Connector::default());
     let builder = settings.apply(builder, GoogleCloudStorageBuilder::with_config);
-    Ok(builder
-        .with_bucket_name(bucket)
-        .with_retry(retry())
-        .build()?)
+    let built = builder.with_bucket_name(bucket).with_retry(retry()).build();
+    // The JSON parser quotes a string that stands in the place of an object, and that string is the key.
+    built.map_err(
+        |error| match error.to_string().contains("invalid type: string") {
+            true => Error::Setting {
+                variable: "the Google credentials".to_owned(),
+                reason:
+                    "their JSON has a string in the place of another value; was it quoted twice?"
+                        .to_owned(),
+            },
+            false => error.into(),
+        },
+    )
 }
 
 fn retry() -> RetryConfig {
@@ -143,6 +154,7 @@ fn retry() -> RetryConfig {
 }
 
 /// The variables that a client knows. Unlike the client's own reader, this ignores empty ones, as AWS's tools do.
+/// `NAME_FILE` specifies a file with the value of `NAME`, and takes precedence.
 struct Settings<Key>(Vec<Setting<Key>>);
 
 struct Setting<Key> {
@@ -152,16 +164,34 @@ struct Setting<Key> {
 }
 
 impl<Key: FromStr + PartialEq> Settings<Key> {
-    fn of(prefix: &str) -> Self {
-        let settings = env::vars_os().filter_map(|(variable, value)| {
-            let variable = variable.to_str().filter(|it| it.starts_with(prefix))?;
-            Some(Setting {
-                variable: variable.to_owned(),
-                key: variable.to_ascii_lowercase().parse().ok()?,
-                value: value.into_string().ok().filter(|it| !it.is_empty())?,
-            })
-        });
-        Settings(settings.collect())
+    fn of(prefix: &str) -> Result<Self, Error> {
+        let key_of = |variable: &str| variable.to_ascii_lowercase().parse().ok();
+        let (mut settings, mut from_files) = (Vec::new(), Vec::new());
+        let variables = env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        for (variable, value) in
+            variables.filter(|(name, value)| name.starts_with(prefix) && !value.is_empty())
+        {
+            if let Some(key) = key_of(&variable) {
+                settings.push(Setting {
+                    variable,
+                    key,
+                    value,
+                });
+            } else if let Some(key) = variable.strip_suffix("_FILE").and_then(key_of) {
+                let value = read_secret(Path::new(&value)).map_err(|error| Error::Setting {
+                    variable: variable.clone(),
+                    reason: format!("its file cannot be read: {error}"),
+                })?;
+                from_files.push(Setting {
+                    variable,
+                    key,
+                    value,
+                });
+            }
+        }
+        settings.extend(from_files);
+        Ok(Settings(settings))
     }
 
     fn get(&self, key: &Key) -> Option<&Setting<Key>> {

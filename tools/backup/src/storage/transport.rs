@@ -10,7 +10,8 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::stream;
 use http_body_util::BodyExt;
-use hyper::header::CONTENT_LENGTH;
+use hyper::header::{CONTENT_LENGTH, HeaderValue};
+use keystead_server::tls::REDACTED;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
@@ -23,6 +24,8 @@ use crate::error::Error;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
+/// The header with the temporary credentials of AWS.
+const SESSION_TOKEN: &str = "x-amz-security-token";
 /// An upload makes progress whenever the connection takes this much.
 const CHUNK_BYTES: usize = 32 << 10;
 /// The buffers of the kernel and of a proxy hide the progress of this much of an upload. So an upload may be silent for
@@ -138,8 +141,9 @@ impl HttpService for Transport {
         // The object store repeats this kind after every method. All of a backup's requests are safe to repeat.
         let failed =
             |error: Cause| HttpError::new_boxed(HttpErrorKind::Request, causes(&*error).into());
+        let token = request.headers().get(SESSION_TOKEN).cloned();
         let response = self.send(request).await.map_err(failed)?;
-        self.receive(response).await.map_err(failed)
+        self.receive(response, token).await.map_err(failed)
     }
 }
 
@@ -168,7 +172,11 @@ impl Transport {
         }
     }
 
-    async fn receive(&self, response: reqwest::Response) -> Result<HttpResponse, Cause> {
+    async fn receive(
+        &self,
+        response: reqwest::Response,
+        token: Option<HeaderValue>,
+    ) -> Result<HttpResponse, Cause> {
         let (head, mut body) = hyper::Response::<Body>::from(response).into_parts();
         let mut bytes = BytesMut::new();
         while let Some(frame) = timeout(self.silence, body.frame())
@@ -176,6 +184,14 @@ impl Transport {
             .map_err(|_| self.silent())?
         {
             bytes.extend(frame?.into_data().ok());
+        }
+        // For a wrong signature, S3 quotes the request with its token, as text and then in hexadecimal. The object store's
+        // error quotes S3.
+        let token = token.as_ref().and_then(|it| it.to_str().ok());
+        if let Some(token) = token.filter(|_| !head.status.is_success()) {
+            let text = String::from_utf8_lossy(&bytes).replace(token, REDACTED);
+            let kept = text.split("<CanonicalRequestBytes>").next();
+            bytes = kept.unwrap_or_default().as_bytes().into();
         }
         Ok(HttpResponse::from_parts(head, bytes.freeze().into()))
     }
