@@ -6,6 +6,8 @@ import io.keystead.blocking.Client;
 import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletionException;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.context.annotation.Bean;
@@ -15,7 +17,7 @@ import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.core.type.AnnotatedTypeMetadata;
 
-/** The health indicator {@code keystead}, which is up while the cluster has a quorum. Spring Boot 3 and 4 have different types for it. */
+/** The health indicator {@code keystead}, which is up while the cluster has a quorum and knows the user. Spring Boot 3 and 4 have different types for it. */
 @Configuration(proxyBeanMethods = false)
 @Conditional(HealthConfiguration.Enabled.class)
 class HealthConfiguration {
@@ -33,9 +35,18 @@ class HealthConfiguration {
         try {
             client.withOptions(DEADLINE).get("health");
         } catch (KeysteadException failure) {
-            if (failure.getKind() != ErrorKind.PERMISSION_DENIED) details.put("error", failure.getMessage());
+            var problem = failure.getKind() == ErrorKind.PERMISSION_DENIED ? missingUser(client) : Optional.of(failure);
+            problem.ifPresent(cause -> details.put("error", cause.getMessage()));
         }
         return new Answer(details.containsKey("error") ? "DOWN" : "UP", details);
+    }
+
+    /** A read is denied to a deleted user as to any other. Only a call that needs the role root tells the two apart. */
+    private static Optional<Throwable> missingUser(Client client) {
+        var failure = client.withOptions(DEADLINE).async().getAuth().status().handle((status, error) -> error).join();
+        var cause = failure instanceof CompletionException ? failure.getCause() : failure;
+        boolean exists = cause instanceof KeysteadException refusal && refusal.getKind() == ErrorKind.PERMISSION_DENIED;
+        return exists ? Optional.empty() : Optional.ofNullable(cause);
     }
 
     /** Spring Boot's own condition for this has moved, too. */

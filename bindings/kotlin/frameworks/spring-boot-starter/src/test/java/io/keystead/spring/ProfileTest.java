@@ -53,6 +53,15 @@ class ProfileTest {
                 assertEquals(ErrorKind.PERMISSION_DENIED, assertThrows(KeysteadException.class, () -> client.put("other", "1")).getKind());
                 until(() -> application.getBean(HealthIndicator.class).health().getStatus().equals(Status.UP));
             }
+
+            try (var application = Applications.of("keystead.profile=" + folder.resolve("cluster/shop")).run()) {
+                var indicator = application.getBean(HealthIndicator.class);
+                run("--profile", "cluster/admin", "user", "delete", "shop");
+                assertEquals(Status.DOWN, indicator.health().getStatus());
+                // Without its revocation the certificate connects, as one of another CA would.
+                run("--profile", "cluster/admin", "role", "delete", "keystead-revocations");
+                until(() -> String.valueOf(indicator.health().getDetails().get("error")).contains("user name not found"));
+            }
         } finally {
             member.destroyForcibly().waitFor();
         }
