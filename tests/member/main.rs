@@ -15,6 +15,7 @@
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
 //! - `recipes`: the manual's proxies and resolvers through a deploy under load.
+//! - `security`: who may call what on a cluster of `keystead init`, revocation, and secrets in outputs.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
 //! - `snapshots`: snapshot files that are restored, and data that move from etcd and back.
 //! - `space`: a full disk, automatic defragmentation, and slow readers.
@@ -39,6 +40,7 @@ mod mishaps;
 mod nameserver;
 mod power;
 mod recipes;
+mod security;
 mod shell;
 mod snapshots;
 mod space;

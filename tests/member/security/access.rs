@@ -1,0 +1,309 @@
+//! Each kind of caller tries each RPC and HTTP route, in each state of a member.
+
+use std::fs;
+use std::time::Duration;
+
+use futures::future::join_all;
+use keystead_client::Kind;
+use keystead_tests::eventually;
+
+use super::caller::{Caller, NO_RESPONSE, Outcome};
+use super::methods::{DIAGNOSTIC, DISRUPTIVE, Method, Needs};
+use super::site::Site;
+
+/// The value of the key `secret`.
+const SECRET: &str = "only-root-reads-this";
+/// How long a call may take that gets a response, with room for a busy machine.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(60);
+/// How long to wait for a response that needs a missing quorum.
+const SILENCE: Duration = Duration::from_millis(500);
+/// The routes that need no user.
+const OPEN_ROUTES: [&str; 8] = [
+    "/version",
+    "/metrics",
+    "/debug/vars",
+    "/health",
+    "/livez",
+    "/readyz",
+    "/ui/",
+    "/ui/context.json",
+];
+/// The errors for a caller without the necessary user or permission.
+const DENIALS: [&str; 4] = [
+    "permission denied",
+    "user name is empty",
+    "user name not found",
+    "invalid auth token",
+];
+
+/// Each caller's profile, and the most that it may do. None if it may not connect. Profiles that end in `-http` have a
+/// password and use the gateway.
+const CALLERS: [(&str, Option<Needs>); 11] = [
+    ("../no-certificate", None),
+    // As in etcd, a certificate without a common name may do over gRPC what every user may.
+    ("anonymous", Some(Needs::User)),
+    ("anonymous-http", Some(Needs::Nothing)),
+    ("restricted", Some(Needs::OwnKey)),
+    ("restricted-http", Some(Needs::OwnKey)),
+    ("deleted", None),
+    ("deleted-http", None),
+    ("revoked", None),
+    ("revoked-http", None),
+    ("admin", Some(Needs::Root)),
+    ("root-http", Some(Needs::Root)),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Primary,
+    /// It was down during the deletions and revocations, and has not reached a quorum since its start.
+    Starting,
+    NoQuorum,
+    Learner,
+    Standby,
+    Promoted,
+    Restored,
+}
+
+#[tokio::test]
+async fn no_caller_exceeds_its_permissions_in_any_state_of_a_member() {
+    let mut site = Site::running(3).await;
+    add_callers(&site);
+    site.until_served("revoked", 3).await;
+    site.kill(3);
+    for number in [1, 2] {
+        site.until_served("admin", number).await;
+    }
+    site.run("user delete deleted");
+    site.run("user delete deleted-http");
+    site.run("cert revoke cluster revoked revoked-http");
+    site.until_served("admin", 1).await;
+    check(&site, &site.host(1), State::Primary).await;
+
+    let mut standby = with_certificates_of(&site);
+    let (host, admin) = (site.host(1), site.path("admin").display().to_string());
+    standby.configure(1, &format!(
+        "standby-of: https://{host}\nstandby-cacert: {admin}/ca.crt\nstandby-cert: {admin}/client.crt\nstandby-key: {admin}/client.key"
+    ));
+    standby.start(1);
+    let at_standby = format!("--endpoints {}", standby.host(1));
+    let copied = async || {
+        site.try_run(&format!("{at_standby} get secret --consistency s"))
+            .ok()
+    };
+    eventually("the standby to have the data", copied).await;
+    check(&site, &standby.host(1), State::Standby).await;
+
+    let mut restored = with_certificates_of(&site);
+    site.run(&format!("--endpoints {host} snapshot save copy.db"));
+    let (data, peer) = (restored.path("m1/data"), restored.peer_url(1));
+    site.run(&format!(
+        "snapshot restore copy.db --name m1 --data-dir {} --initial-cluster m1={peer} --initial-advertise-peer-urls {peer}",
+        data.display()
+    ));
+    restored.start(1);
+    site.run(&format!("--endpoints {} get secret", restored.host(1)));
+    check(&site, &restored.host(1), State::Restored).await;
+
+    site.kill(2);
+    check(&site, &host, State::NoQuorum).await;
+    site.kill(1);
+    site.start(3);
+    site.run(&format!("--endpoints {} endpoint status", site.host(3)));
+    check(&site, &site.host(3), State::Starting).await;
+
+    site.run(&format!("{at_standby} standby promote --force"));
+    check(&site, &standby.host(1), State::Promoted).await;
+}
+
+#[tokio::test]
+async fn no_caller_exceeds_its_permissions_at_a_learner() {
+    let mut site = Site::running(1).await;
+    add_callers(&site);
+    site.run("user delete deleted");
+    site.run("user delete deleted-http");
+    site.run("cert revoke cluster revoked revoked-http");
+    site.run(&format!("cert member cluster {}", site.host(2)));
+    site.configure(2, "auto-promote: false");
+    site.start(2);
+    let read = async || {
+        site.try_run(&format!(
+            "--endpoints {} get secret --consistency s",
+            site.host(2)
+        ))
+        .ok()
+    };
+    eventually("the learner to catch up", read).await;
+    check(&site, &site.host(2), State::Learner).await;
+}
+
+#[tokio::test]
+async fn require_auth_holds_at_a_standby_of_an_open_source_and_after_its_promotion() {
+    let source = keystead_tests::Server::keystead().await;
+    let (issuer, mut site) = (Site::running(1).await, Site::init(1));
+    issuer.run("cert user cluster worker --prefix app/");
+    copy_certificates(&issuer, &site);
+    site.configure(1, &format!("standby-of: http://{}", source.address()));
+    site.start(1);
+    let at = |words: &str| issuer.try_run(&format!("--endpoints {} {words}", site.host(1)));
+    eventually("root to read", async || at("get key --consistency s").ok()).await;
+    let assert_denied = |words: &str| {
+        let refusal = at(&format!("--profile cluster/worker {words}")).expect_err(words);
+        assert!(DENIALS.iter().any(|it| refusal.contains(it)), "{refusal}");
+    };
+    assert_denied("get key --consistency s");
+    assert_denied("standby promote");
+    at("standby promote").expect("root promotes");
+    assert_denied("put key value");
+    assert!(at("auth status").expect("a status").contains("true"));
+}
+
+#[tokio::test]
+async fn a_password_is_refused_for_a_user_who_cannot_have_one() {
+    let site = Site::running(1).await;
+    let refusal = site
+        .client("admin", 1)
+        .change_password("root", "secret")
+        .await;
+    assert_eq!(
+        refusal.expect_err("root has none").kind,
+        Kind::FailedPrecondition
+    );
+}
+
+fn add_callers(site: &Site) {
+    site.run(&format!("put secret {SECRET}"));
+    for (name, options) in [
+        ("anonymous", "--gateway"),
+        ("anonymous-http", "--gateway"),
+        ("restricted", "--prefix app/"),
+        ("restricted-http", "--prefix app/ --gateway"),
+        ("deleted", "--role root"),
+        ("deleted-http", "--role root --gateway"),
+        ("revoked", "--role root"),
+        ("revoked-http", "--role root --gateway"),
+        ("root-http", "--role root --gateway"),
+    ] {
+        site.run(&format!("cert user cluster {name} {options}"));
+    }
+    for file in [
+        "anonymous/user",
+        "anonymous/password",
+        "anonymous-http/user",
+        "anonymous-http/password",
+    ] {
+        fs::remove_file(site.path(file)).expect(file);
+    }
+    fs::create_dir(site.path("../no-certificate")).expect("a directory");
+    for file in ["endpoints", "ca.crt"] {
+        fs::copy(
+            site.path("admin").join(file),
+            site.path("../no-certificate").join(file),
+        )
+        .expect(file);
+    }
+}
+
+/// Another cluster of one member, which the profiles of `site` can reach.
+fn with_certificates_of(site: &Site) -> Site {
+    let other = Site::init(1);
+    copy_certificates(site, &other);
+    other
+}
+
+fn copy_certificates(from: &Site, to: &Site) {
+    for file in ["m1/ca.crt", "m1/server.crt", "m1/server.key"] {
+        fs::copy(from.path(file), to.path(file)).expect(file);
+    }
+}
+
+async fn check(site: &Site, host: &str, state: State) {
+    let methods = Method::all(&site.peer_url(1));
+    let callers =
+        CALLERS.map(|(profile, most)| check_caller(site, host, state, profile, most, &methods));
+    let faults = join_all(callers).await.concat();
+    assert!(faults.is_empty(), "{state:?}:\n{}", faults.join("\n"));
+}
+
+async fn check_caller(
+    site: &Site,
+    host: &str,
+    state: State,
+    profile: &str,
+    most: Option<Needs>,
+    methods: &[Method],
+) -> Vec<String> {
+    let has_quorum = !matches!(state, State::Starting | State::NoQuorum);
+    let limit = if has_quorum { RESPONSE_LIMIT } else { SILENCE };
+    let caller = Caller::connect(&site.path(profile), host, limit).await;
+    let uses_gateway = profile.ends_with("-http");
+    // A login needs a quorum, and a learner serves none.
+    let most = match uses_gateway && (!has_quorum || state == State::Learner) {
+        true => most.min(Some(Needs::Nothing)),
+        false => most,
+    };
+    // A member that has not caught up cannot know of the revocation.
+    let is_unaware = state == State::Starting && profile != "../no-certificate";
+
+    let calls = methods.iter().map(async |method| {
+        let is_permitted = most >= Some(method.needs);
+        if (is_permitted && method.is_among(&DISRUPTIVE))
+            || (is_unaware && method.is_among(&DIAGNOSTIC))
+        {
+            return Vec::new();
+        }
+        let mut outcomes = Vec::new();
+        if uses_gateway {
+            for path in &method.gateway_paths {
+                outcomes.push(caller.post(path, &method.request).await);
+            }
+        } else {
+            outcomes.push(caller.grpc(method.path, &method.request).await);
+        }
+        let is_expected =
+            |outcome: &Outcome| match (is_permitted && state != State::Starting, state) {
+                (true, _) => {
+                    !is_denial(outcome) && (!has_quorum || *outcome != Err(NO_RESPONSE.to_owned()))
+                }
+                // Where the method is served, the reason must be the caller.
+                (false, State::Primary | State::Promoted | State::Restored) if most.is_some() => {
+                    is_denial(outcome)
+                        || (method.is_among(&["Auth/AuthDisable"]) && outcome.is_err())
+                }
+                (false, _) => is_denial(outcome) || outcome.is_err(),
+            };
+        outcomes.retain(|outcome| !is_expected(outcome));
+        Vec::from_iter(
+            outcomes
+                .iter()
+                .map(|it| format!("{profile} {} {}: {it:?}", method.path, method.request)),
+        )
+    });
+    let routes = OPEN_ROUTES.iter().map(async |path| {
+        let outcome = caller.get(path).await;
+        let is_fault = format!("{outcome:?}").contains(SECRET)
+            || (outcome.is_ok() && most.is_none() && !is_unaware);
+        Vec::from_iter(is_fault.then(|| format!("{profile} {path}: {outcome:?}")))
+    });
+    let (calls, routes) = tokio::join!(join_all(calls), join_all(routes));
+
+    // The member serves what is permitted, so the refusals above are no accident.
+    if most >= Some(Needs::OwnKey) && state != State::Starting {
+        let read = methods
+            .iter()
+            .find(|it| it.needs == Needs::OwnKey)
+            .expect("a row");
+        let served = async || match uses_gateway {
+            true => caller.post(read.gateway_paths[0], &read.request).await.ok(),
+            false => caller.grpc(read.path, &read.request).await.ok(),
+        };
+        eventually(&format!("{state:?} to serve {profile}"), served).await;
+    }
+    [calls, routes].concat().concat()
+}
+
+/// A watch reports a denial in a response.
+fn is_denial(outcome: &Outcome) -> bool {
+    let text = format!("{outcome:?}");
+    DENIALS.iter().any(|denial| text.contains(denial))
+}

@@ -1,0 +1,8 @@
+//! Clusters of `keystead init`: who may call what, the life cycle of certificates, and secrets in outputs.
+
+mod access;
+mod caller;
+mod certificates;
+mod methods;
+mod secrets;
+mod site;
