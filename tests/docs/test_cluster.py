@@ -186,6 +186,15 @@ def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(s
     wait_until(lambda: site.run(write) == "OK\n")
 
 
+def test_a_gateway_user_is_revoked_and_the_admin_profile_is_replaced(single: Site) -> None:
+    single.follow(SECTIONS["Connect a client of the JSON gateway"])
+    put = "keystead --profile cluster/patroni --command-timeout 5s put /service/leader a"
+    assert single.run(put) == "OK\n"
+    single.follow(SECTIONS["Revoke a certificate"])
+    assert "revoked" in single.run(put)
+    single.follow(SECTIONS["Replace a lost admin profile"])
+
+
 def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single: Site) -> None:
     for words, expected in [
         ("auth disable", "this member runs with --require-auth"),
