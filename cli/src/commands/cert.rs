@@ -9,8 +9,8 @@ use keystead_client::{Access, KeyRange, Permission};
 use keystead_setup::{
     ClusterFolder, Error, Host, Joining, NewUser, Renewal, Revoked, RotationStep, certificates,
 };
-use keystead_status::{Report, Role, Status};
-use serde_json::{Value, json};
+use keystead_status::{Member, Report, Role, State, Status};
+use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::init::{ValidityOption, quoted, start_commands, validity};
@@ -99,6 +99,9 @@ pub enum Cert {
         /// Keep the key in FOLDER/NAME valid, and revoke only the earlier ones
         #[arg(long, requires = "names")]
         superseded: bool,
+        /// Revoke members even if the other running members are no quorum
+        #[arg(long, requires = "names")]
+        force: bool,
     },
     /// Replaces the certificate authorities in three steps. Copy the files to all hosts after each step
     #[command(after_help = "Example: keystead cert rotate-ca cluster prepare")]
@@ -176,7 +179,7 @@ impl Cert {
                     quoted(&folder),
                 );
                 let json = json!({ "profile": profile.to_string_lossy() });
-                printer.line(&in_format(globals.write_out == "json", text, &json))
+                printer.text_or_json(&text, &json)
             }
             Cert::Renew {
                 folder,
@@ -199,15 +202,16 @@ impl Cert {
                 folder,
                 names,
                 superseded,
+                force,
             } => {
                 let which = if superseded {
                     Revoked::Superseded
                 } else {
                     Revoked::All
                 };
-                revoke(&folder, &names, which, globals, &printer).await
+                revoke(&folder, &names, which, force, globals, &printer).await
             }
-            Cert::RotateCa { folder, step } => rotate(&folder, step, &globals, &printer),
+            Cert::RotateCa { folder, step } => rotate(&folder, step, &printer),
             Cert::List { folder } => printer.print(&Answer::Certificates(&certificates(&folder)?)),
         }
     }
@@ -275,24 +279,29 @@ async fn revoke(
     path: &Path,
     names: &[String],
     which: Revoked,
+    force: bool,
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
     let folder = ClusterFolder::open(path)?;
-    let is_json = globals.write_out == "json";
     let Context {
         client,
         mut options,
         ..
     } = administrator(path, globals).await?;
+    options.wait_for_server = false;
+    let cluster = Report::of(&options).await?.cluster;
+    let members = cluster.as_ref().map_or(&[][..], |it| &it.members);
+    if !force && costs_quorum(members, names) {
+        let message = "the other running members are no quorum, so nothing was revoked; start those that are down and \
+                       revoke one member at a time, or add --force";
+        return Err(CommandError::new(Exit::Error, message));
+    }
     let revocations = match names {
         [] => folder.revoke_again(&client).await?,
         names => folder.revoke(&client, names, which).await?,
     };
-    options.wait_for_server = false;
-    let cluster = Report::of(&options).await?.cluster;
-    let mut members = cluster.iter().flat_map(|it| &it.members);
-    if let Some(old) = members.find(|it| it.ignores_revocations()) {
+    if let Some(old) = members.iter().find(|it| it.ignores_revocations()) {
         let message = format!(
             "the revocation is stored, but the member {:?} runs a release that ignores it; upgrade all members",
             old.name
@@ -311,10 +320,22 @@ async fn revoke(
         ),
     };
     let json = json!({ "revoked": Vec::from_iter(revocations.iter().map(|it| &it.name)) });
-    printer.line(&in_format(is_json, text, &json))
+    printer.text_or_json(&text, &json)
 }
 
-fn rotate(path: &Path, step: Step, globals: &GlobalOptions, printer: &Printer) -> Result<()> {
+/// Whether cutting off the voters among `names` would stop the cluster. That can happen with `--superseded` too, because
+/// a member may not have its new key yet.
+fn costs_quorum(members: &[Member], names: &[String]) -> bool {
+    let voters = members.iter().filter(|it| !it.is_learner);
+    let (revoked, others): (Vec<_>, Vec<_>) = voters.partition(|it| names.contains(&it.name));
+    let voters = revoked.len() + others.len();
+    let running = others
+        .iter()
+        .filter(|it| matches!(it.state, State::Up | State::Connected));
+    !revoked.is_empty() && voters > 1 && running.count() <= voters / 2
+}
+
+fn rotate(path: &Path, step: Step, printer: &Printer) -> Result<()> {
     let (step, done, next) = match step {
         Step::Prepare => (
             RotationStep::Prepare,
@@ -333,11 +354,7 @@ fn rotate(path: &Path, step: Step, globals: &GlobalOptions, printer: &Printer) -
     let text = format!("{done} these files. Copy them to all members and clients{next}.{files}");
     let json =
         json!({ "directories": Vec::from_iter(changed.iter().map(|it| it.to_string_lossy())) });
-    printer.line(&in_format(globals.write_out == "json", text, &json))
-}
-
-fn in_format(is_json: bool, text: String, json: &Value) -> String {
-    if is_json { json.to_string() } else { text }
+    printer.text_or_json(&text, &json)
 }
 
 fn file_list(folders: &[PathBuf], pattern: &str) -> String {

@@ -60,7 +60,13 @@ async fn a_revocation_closes_connections_on_all_members_and_survives_a_restart()
     site.run("cert renew cluster worker --new-keys");
     site.until_served("worker", 1).await;
 
+    let refusal = site
+        .try_run("cert revoke cluster m2 m3")
+        .expect_err("m1 is no quorum");
+    assert!(refusal.contains("--force"), "{refusal}");
+
     // A revoked member is cut off, and returns with new keys.
+    site.until_served("worker", 2).await;
     site.run("cert revoke cluster m3");
     let is_refused = async || {
         site.log(3)
@@ -166,6 +172,7 @@ async fn a_lost_admin_profile_is_replaced_and_revoked() {
     let lost = site.leak("admin");
     for (words, reason) in [
         ("cert revoke cluster admin", "would lock you out"),
+        ("cert revoke cluster root --superseded", "revoke admin"),
         ("cert revoke cluster nobody", "neither a member nor a user"),
     ] {
         assert!(site.try_run(words).expect_err(words).contains(reason));

@@ -101,9 +101,15 @@ pub enum Error {
     /// Revoking all certificates of root would leave no administrator.
     #[error(
         "revoking every certificate of root would lock you out; run `keystead cert renew --new-keys` for admin, and then \
-         revoke with --superseded"
+         revoke admin with --superseded"
     )]
     LastAdmin,
+    /// A certificate of an earlier release does not record which keys it supersedes.
+    #[error(
+        "the certificate of {0:?} is from an earlier release, so its key cannot be told from older ones; run \
+         `keystead cert renew --new-keys` for it first"
+    )]
+    NoGeneration(String),
     /// A step of a CA rotation is out of order. The text says what must come first.
     #[error("this step of the CA rotation is not due: {0}")]
     RotationOrder(&'static str),

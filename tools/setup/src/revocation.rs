@@ -102,13 +102,17 @@ impl ClusterFolder {
         which: Revoked,
     ) -> Result<Revocation> {
         let name = match name {
-            ROOT | ADMIN => ADMIN,
+            ADMIN => ADMIN,
+            ROOT => return Err(Error::LastAdmin),
             name => checked_name(name)?,
         };
         let folder = self.path.join(name);
         let certificates = [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| folder.join(it));
         let current = certificates.iter().find(|it| it.exists());
         match (current.map(|file| holder(file)).transpose()?, which) {
+            (Some(it), Revoked::Superseded) if it.generation == 0 => {
+                Err(Error::NoGeneration(name.to_owned()))
+            }
             (Some(it), Revoked::Superseded) => {
                 Ok(self.older_than(it.ca.kind, &it.name, it.generation))
             }
