@@ -145,8 +145,17 @@ pub fn read(path: &str) -> Result<Given, Refusal> {
 
 fn parse(text: &str) -> Result<Given, Refusal> {
     let mut given = Given::new(TABLE);
-    let (root, warnings) = yaml::parse(text)?;
-    given.warnings.extend(warnings);
+    let (root, ignored) = yaml::parse(text)?;
+    for part in ignored {
+        // A repeated option overrides the first, but a repeated section drops all options in it.
+        let key = part.duplicate_key.as_deref().unwrap_or_default();
+        if keys_of(key).is_some() && concerns_security(key) {
+            return Err(format!("{part}; no security setting is ignored").into());
+        }
+        given
+            .warnings
+            .push(format!("the configuration file, {part}"));
+    }
     match root {
         Value::Null => {}
         Value::Object(options) => take_all(&mut given, options)?,
@@ -477,6 +486,12 @@ mod tests {
             assert_eq!(given.get(flag), Some("a"));
         }
         for (text, start) in [
+            ("requireAuth: true", "line 1: requireAuth"),
+            ("key-fle: a", "line 1: key-fle"),
+            (
+                "peer-transport-security: {crl-file: a}\npeer-transport-security: {}",
+                "line 2: the key",
+            ),
             ("name: a\nrequre-auth: true", "line 2: requre-auth"),
             (
                 "client-transport-securty:\n  cert-file: a",

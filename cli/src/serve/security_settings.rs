@@ -2,33 +2,19 @@
 //! If such a setting concerns security, the member would run with less protection than its operator believes, so it does not
 //! start.
 
-/// A name that has one of these between its separators concerns security.
-const WORDS: [&str; 16] = [
-    "allowed",
-    "auth",
-    "authentication",
-    "ca",
-    "cacert",
-    "cert",
-    "certificate",
-    "cipher",
-    "cors",
-    "crl",
-    "password",
-    "secure",
-    "security",
-    "ssl",
-    "tls",
-    "whitelist",
+/// A name that contains one of these concerns security, also without separators, as in `requireAuth`.
+#[rustfmt::skip]
+const STEMS: [&str; 12] = [
+    "allowed", "auth", "cert", "cipher", "crl", "password", "secur", "ssl", "tls", "transport", "trusted", "whitelist",
 ];
+/// These are too short for that, and count only between separators.
+const WORDS: [&str; 3] = ["ca", "cors", "key"];
 
 /// Whether the name of a flag, or the path of a key in the file, concerns security. It need not be a known one.
 pub fn concerns_security(name: &str) -> bool {
     let name = name.to_lowercase();
     let mut words = name.split(['-', '_', '.', ' ']);
-    words.any(|word| WORDS.contains(&word))
-        || name.contains("transport")
-        || name.ends_with("tlsinfo")
+    words.any(|word| WORDS.contains(&word)) || STEMS.iter().any(|stem| name.contains(stem))
 }
 
 /// The number of the line on which the key with this dotted path stands. The YAML parser keeps no positions.

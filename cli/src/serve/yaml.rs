@@ -8,20 +8,16 @@ use crate::serve::value;
 /// checks the depth only afterwards. Their number bounds it without a parser of our own.
 const MAX_BRACKETS: usize = 1000;
 
-/// Parses the first document of `text`. Also returns a warning for each part of the text that has no effect.
+/// Parses the first document of `text`. Also returns each part of the text that has no effect.
 ///
 /// # Errors
 /// Why the text is not YAML, or which limit it exceeds.
-pub fn parse(text: &str) -> Result<(Value, Vec<String>), String> {
+pub fn parse(text: &str) -> Result<(Value, Vec<keystead_yaml::Error>), String> {
     if text.matches(['[', '{']).count() > MAX_BRACKETS {
         return Err(format!("more than {MAX_BRACKETS} opening brackets"));
     }
     let parsed = keystead_yaml::from_str_like_etcd(text);
-    let (value, ignored) = parsed.map_err(|error| format!("not YAML: {error}"))?;
-    let warnings = ignored
-        .iter()
-        .map(|it| format!("the configuration file, {it}"));
-    Ok((value, warnings.collect()))
+    parsed.map_err(|error| format!("not YAML: {error}"))
 }
 
 /// Parses a number as YAML 1.1 writes it, which [`parse`] returns as a text: with `_` anywhere after

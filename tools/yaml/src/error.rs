@@ -10,6 +10,8 @@ pub struct Error {
     pub line: usize,
     /// What is wrong.
     pub message: String,
+    /// The key, if the mistake is that it occurs twice.
+    pub duplicate_key: Option<String>,
 }
 
 impl Error {
@@ -26,7 +28,11 @@ impl Error {
         if text.contains('\u{a0}') {
             message += "; the file has no-break spaces, which must be replaced by spaces";
         }
-        Error { line, message }
+        Error {
+            line,
+            message,
+            duplicate_key: None,
+        }
     }
 }
 
@@ -37,6 +43,7 @@ pub(crate) struct Mistake {
     /// The index of its node in the order of the file.
     pub position: Option<usize>,
     pub message: String,
+    pub duplicate_key: Option<String>,
 }
 
 impl Mistake {
@@ -44,6 +51,7 @@ impl Mistake {
         Mistake {
             position: Some(position),
             message: message.into(),
+            duplicate_key: None,
         }
     }
 
@@ -59,6 +67,7 @@ impl serde::de::Error for Mistake {
         Mistake {
             position: None,
             message: message.to_string(),
+            duplicate_key: None,
         }
     }
 }

@@ -96,7 +96,10 @@ pub(crate) fn locate(text: &str, mistake: Mistake) -> Error {
         .position
         .and_then(|it| Scan::run(text, Some(it)).err());
     let line = failure.and_then(|it| it.location()).map(|it| it.line());
-    Error::new(text, line.unwrap_or(1), mistake.message)
+    Error {
+        duplicate_key: mistake.duplicate_key,
+        ..Error::new(text, line.unwrap_or(1), mistake.message)
+    }
 }
 
 impl<'de> DeserializeSeed<'de> for &mut Scan {

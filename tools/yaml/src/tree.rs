@@ -167,7 +167,10 @@ impl<'de> Visitor<'de> for &mut Builder {
             };
             if is_duplicate {
                 let message = format!("the key `{key}` occurs twice");
-                self.ignored.push(Mistake::new(position, message));
+                self.ignored.push(Mistake {
+                    duplicate_key: Some(key),
+                    ..Mistake::new(position, message)
+                });
             }
         }
         merged.extend(own);
