@@ -37,6 +37,33 @@ pub(super) fn serve<Service, Request, Response, Method>(
     serve_encoded(call, encoded);
 }
 
+/// Like [`serve`], for a method with several proposals: it finishes even if its call is cancelled between them.
+pub(super) fn serve_to_the_end<Service, Request, Response, Method>(
+    call: Call,
+    service: &Service,
+    method: Method,
+) where
+    Service: Clone + 'static,
+    Request: Message + Default + 'static,
+    Response: Message + 'static,
+    Method: AsyncFnOnce(&Service, &Metadata, Request) -> Result<Response, GrpcStatus> + 'static,
+{
+    serve(
+        call,
+        service,
+        async move |service: &Service, metadata: &Metadata, request: Request| {
+            let (service, metadata) = (service.clone(), metadata.clone());
+            let (reply, result) = tokio::sync::oneshot::channel();
+            spawn_local(
+                async move { drop(reply.send(method(&service, &metadata, request).await)) },
+            );
+            result
+                .await
+                .unwrap_or_else(|_| Err(GrpcStatus::cancelled()))
+        },
+    );
+}
+
 fn serve_encoded(call: Call, method: EncodedMethod) {
     call.unary(move |message, metadata, responder| {
         spawn_local(async move {

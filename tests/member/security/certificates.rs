@@ -113,6 +113,15 @@ async fn a_name_that_is_used_again_shares_nothing_with_its_earlier_user() {
 }
 
 #[tokio::test]
+async fn a_user_who_deletes_itself_is_deleted_although_that_closes_its_connection() {
+    let site = Site::running(1).await;
+    site.run("cert user cluster ops --role root");
+    site.client("ops", 1).delete_user("ops").await.ok();
+    let is_deleted = async || (!site.run("user list").contains("ops")).then_some(());
+    eventually("the deletion", is_deleted).await;
+}
+
+#[tokio::test]
 async fn a_removal_revokes_the_member_and_a_refused_one_does_not() {
     let mut site = Site::running(1).await;
     let members = async |site: &Site| {
