@@ -13,8 +13,8 @@ use crate::error::{Error, Result};
 /// The schedule of a job as a cron expression in a time zone, for [`Client::cron_job`](crate::Client::cron_job).
 ///
 /// Daylight saving time works as in Vixie cron. A fixed time such as `30 2 * * *` is scheduled once a day: right after
-/// the change if the clocks skip it, and at its first occurrence if they repeat it. An expression with `*` or a step in
-/// its time fields follows the clock, so it is scheduled in both repeated hours and not in the skipped one.
+/// the change if the clocks skip it, and at its first occurrence if they repeat it. An expression whose minute or hour
+/// begins with `*` follows the clock, so it is scheduled in both repeated hours and not in the skipped one.
 #[derive(Clone, Debug)]
 pub struct Cron {
     expression: String,
@@ -29,18 +29,29 @@ impl Cron {
     /// # Errors
     /// `InvalidArgument`: the expression is invalid or matches no date, or the zone is unknown.
     pub fn new(expression: &str, zone: Option<&str>) -> Result<Cron> {
+        let fields = Vec::from_iter(expression.split_whitespace());
+        let has_wildcard = |fields: [&str; 2]| fields.iter().any(|it| it.starts_with('*'));
+        // Cron decides by the first character of a field, so `*/2` and `0-23/2` differ.
+        let (fixed_times, needs_both_days) = match fields[..] {
+            [minute, hour, day, _, weekday] if !has_wildcard([minute, hour]) => {
+                (FixedTimeRule::All, has_wildcard([day, weekday]))
+            }
+            [.., day, _, weekday] => (FixedTimeRule::NoWildcard, has_wildcard([day, weekday])),
+            _ => (FixedTimeRule::NoWildcard, false),
+        };
         let parser = CronParser::builder()
             .year(Year::Disallowed)
             .sloppy_ranges(true)
-            .fixed_time_rule(FixedTimeRule::NoWildcard)
+            .fixed_time_rule(fixed_times)
+            .dom_and_dow(needs_both_days)
             .build();
         let invalid = |cause: &dyn fmt::Display| {
             Error::invalid(format!("invalid cron expression {expression:?}: {cause}"))
         };
         let cron = Cron {
-            expression: expression.split_whitespace().collect::<Vec<_>>().join(" "),
+            expression: fields.join(" "),
             pattern: parser.parse(expression).map_err(|error| invalid(&error))?,
-            zone: zone.map_or_else(|| Ok(TimeZone::system()), named_zone)?,
+            zone: zone.map_or_else(local_zone, named_zone)?,
         };
         cron.after(0)
             .ok_or_else(|| invalid(&"it matches no date"))?;
@@ -73,6 +84,14 @@ impl Cron {
     }
 }
 
+/// A host without a time zone, such as a minimal container, uses UTC. A misspelled `TZ` is an error.
+fn local_zone() -> Result<TimeZone> {
+    TimeZone::try_system().or_else(|_| match std::env::var("TZ") {
+        Ok(name) if !name.is_empty() && !name.starts_with(':') => named_zone(&name),
+        _ => Ok(TimeZone::system()),
+    })
+}
+
 fn named_zone(name: &str) -> Result<TimeZone> {
     let zone = TimeZone::get(name).ok().filter(|zone| !zone.is_unknown());
     zone.ok_or_else(|| {
@@ -103,12 +122,14 @@ mod tests {
             ("0 9,17 * * MON-FRI", "UTC", "01-08T09:00 01-08T17:00 01-11T09:00"),
             // Either the day of the month or the weekday must match.
             ("0 0 13 * 5", "UTC", "01-08T00:00 01-13T00:00 01-15T00:00"),
+            ("0 3 1-7 * */7", "UTC", "01-03T03:00 02-07T03:00"),
             ("0/30 0 0 * * *", "UTC", "01-01T00:00:00 01-01T00:00:30 01-02T00:00:00"),
             // The clocks skip 02:00 to 03:00 on 28 March, and repeat that hour on 31 October.
             ("30 2 * * *", "Europe/Berlin", "03-27T01:30 03-28T01:00 03-29T00:30"),
             ("30 2 * * *", "Europe/Berlin", "10-30T00:30 10-31T00:30 11-01T01:30"),
             ("30 2,3 * * *", "Europe/Berlin", "03-28T01:00 03-28T01:30 03-29T00:30"),
             ("30 2,3 * * *", "Europe/Berlin", "10-31T00:30 10-31T02:30"),
+            ("30 0-23/2 * * *", "Europe/Berlin", "03-27T23:30 03-28T01:00 03-28T02:30"),
             ("30 * * * *", "Europe/Berlin", "03-28T00:30 03-28T01:30 03-28T02:30"),
             ("30 * * * *", "Europe/Berlin", "10-30T23:30 10-31T00:30 10-31T01:30 10-31T02:30"),
         ];
