@@ -1,11 +1,11 @@
 //! `once`: runs a scheduled program on one of the hosts that start it. It also lists such jobs.
 
 use std::convert::Infallible;
-use std::env;
 use std::ffi::{OsStr, OsString};
 use std::future::pending;
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
+use std::pin::pin;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
@@ -94,7 +94,7 @@ impl Once {
             return Err(CommandError::arguments(USAGE));
         };
         // A format from the environment is meant for other commands, and must not stop a job.
-        if context.printer.format != Format::Simple && env::var_os("ETCDCTL_WRITE_OUT").is_none() {
+        if context.printer.format != Format::Simple && context.has_format_option {
             let message =
                 "once passes on the program's output unchanged: --write-out applies only to --list";
             return Err(CommandError::arguments(message));
@@ -104,22 +104,25 @@ impl Once {
         // A host that lacks the program must not use up the run.
         check_installed(program)?;
         let mut signals = StopSignals::listen()?;
-        let start = async {
+        let mut start = pin!(async {
             match self.named_tick() {
                 Some(tick) => job.start_tick(tick).await,
                 None => job.start().await,
             }
-        };
+        });
         let run = tokio::select! {
-            started = start => started?,
+            started = &mut start => started?,
             never = explain_outage(&client, name) => match never {},
             () = signals.next() => {
+                // Later ticks would wait behind this one's place in the queue until its lease expires.
+                client.end_sessions().await.ok();
                 let message = "interrupted while waiting for the cluster, another run or the end of the period";
                 return Err(CommandError::new(Exit::Error, message));
             }
         };
         let Some(run) = run else {
-            return say_why(&client, name).await;
+            say_why(&client, name).await;
+            return Ok(());
         };
         let mut command = Command::new(program);
         command.args(arguments);
@@ -192,14 +195,14 @@ async fn explain_outage(client: &Client, name: &OsStr) -> Infallible {
 }
 
 /// Tells people at a terminal about the run because of which there is nothing to do.
-async fn say_why(client: &Client, name: &OsStr) -> Result<()> {
+async fn say_why(client: &Client, name: &OsStr) {
     if io::stderr().is_terminal() {
-        let jobs = client.jobs(bytes(name)).await?;
+        // The user may be allowed to read only the one key.
+        let jobs = client.jobs(bytes(name)).await.unwrap_or_default();
         if let Some(job) = jobs.iter().find(|job| job.name == name.as_bytes()) {
             anstream::eprintln!("nothing to do: {}", job_line(job, false));
         }
     }
-    Ok(())
 }
 
 /// How a program ended.

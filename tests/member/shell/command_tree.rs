@@ -46,7 +46,7 @@ const COMMANDS: &[(Prints, &str)] = &[
     (Refusal, "template template"), (Nothing, "template template rendered --once"), (EtcdctlJson, "del i --prefix --prev-kv"),
     (EtcdctlJson, "lease grant 60"), (EtcdctlJson, "lease list"), (EtcdctlJson, "lease timetolive LEASE --keys"),
     (EtcdctlJson, "lease keep-alive LEASE --once"), (JsonStream, "lock free"), (JsonStream, "elect election @"),
-    (Json, "lock --list"), (Json, "lock --release l@ --grace 1s"), (Nothing, "once --every 1h quiet -- true"), (Json, "once --list"),
+    (Json, "lock --list"), (Json, "lock --release l@ --grace 1s"), (Failure, "once --every 1h quiet -- true"), (Json, "once --list"),
     (Log, "register services/new a:1"), (Json, "register --file services.yaml --validate"), (Log, "dns --listen 127.0.0.1:0"),
     (Json, "services"), (Json, "resolve services/@"), (Json, "resolve services/@ --all"),
     (Json, "maintenance start --host 10.0.0.1 --reason @"), (Json, "maintenance list"), (Json, "maintenance end --host 10.0.0.1"),

@@ -7,13 +7,14 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use keystead_client::serde_json;
-use keystead_tests::eventually;
+use keystead_tests::{Server, eventually};
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::running::Running;
 use super::{command, connect, created, line, on_each, run, told};
 
 #[tokio::test]
@@ -303,4 +304,34 @@ async fn a_mistaken_job_is_explained_and_does_not_use_up_the_period() {
         assert!(listed.contains("every 168h"), "{listed}");
     })
     .await;
+}
+
+#[tokio::test]
+async fn an_interrupted_caller_leaves_the_queue_of_its_job() {
+    let server = &Server::keystead().await;
+    let once = |day: u8, program: &str| {
+        let line = format!(
+            "once --every 1d --ttl 3600 --scheduled 2026-01-0{day}T00:00Z job -- {program}"
+        );
+        Running::start(&mut command(server, line.split(' ')))
+    };
+    let record_has = async |text: &str| {
+        let record = async || {
+            run(server, "get __jobs/job")
+                .await
+                .1
+                .contains(text)
+                .then_some(())
+        };
+        eventually(text, record).await;
+    };
+    let mut first = once(1, "sleep 600");
+    record_has("1767225600").await;
+    let mut waiting = once(2, "true");
+    record_has("1767312000").await;
+    for caller in [&mut waiting, &mut first] {
+        caller.send(Signal::TERM);
+        caller.code().await;
+    }
+    assert_eq!(once(3, "true").code().await, Some(0));
 }
