@@ -84,6 +84,11 @@ def test_both_faces_share_one_connection(keystead_member):
     assert client.aio.closed
 
 
+def test_a_password_is_in_no_repr(member):
+    with keystead.Client(member.url, user="ann", password="planted", lazy=True) as client:
+        assert "planted" not in repr((client, vars(client)))
+
+
 def test_every_object_has_a_readable_repr(face, client):
     kind = "" if face.name == "sync" else "Async"
     lease = face.do(client.lease(5))

@@ -25,6 +25,10 @@ class Origin(NamedTuple):
         paths = {name: _absolute(options[name]) for name in ("profile", "ca", "cert", "key")}
         return cls(endpoints, options | paths)
 
+    def __repr__(self) -> str:
+        """Has no arguments: debuggers and error trackers print a client's attributes, and these may hold a password."""
+        return "<Origin>"
+
     def then(self, method: str, *args: object) -> Origin:
         return self._replace(steps=(*self.steps, (method, *args)))
 
