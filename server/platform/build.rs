@@ -1,4 +1,5 @@
-//! Ends a build for another system with one message, before the compiler lists every call that is missing there.
+//! Fails a build for an unsupported operating system with one message, before the compiler lists every call that is
+//! missing there.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -11,6 +12,7 @@ fn main() {
         _ => "Run it in a virtual machine with Linux.",
     };
     println!(
-        "cargo::error=The program keystead (the server and the command line) runs on Linux and macOS, not on {system}. {way_out}"
+        "cargo::error=The keystead binary (the server and the command line) runs on Linux and macOS, not on {system}. \
+         {way_out}"
     );
 }

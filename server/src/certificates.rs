@@ -1,4 +1,4 @@
-//! The certificates and authorities that the member uses, and the warning before one of them ends.
+//! The certificates and CA certificates that the member uses, and the warning before one of them expires.
 
 use std::path::PathBuf;
 use std::sync::Arc;

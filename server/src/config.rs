@@ -95,7 +95,8 @@ pub struct Config {
     pub max_txn_ops: usize,
     /// The largest request in bytes, measured as a log entry.
     pub max_request_bytes: usize,
-    /// The memory for requests, answers and events in flight. With 0 it follows from the memory of the container or machine.
+    /// The memory for requests, responses and events in flight. With 0 it is derived from the memory of the container
+    /// or machine.
     pub memory_budget_bytes: usize,
     /// The most concurrent streams on one connection.
     pub max_concurrent_streams: u32,
@@ -109,9 +110,9 @@ pub struct Config {
     pub keepalive: Keepalive,
     /// Whether the JSON gateway serves the gRPC services over HTTP.
     pub grpc_gateway: bool,
-    /// Whether to serve the page at `/ui/`. See [`Config::serves_ui`].
+    /// Whether to serve the web UI at `/ui/`. See [`Config::serves_ui`].
     pub ui: bool,
-    /// The origins whose web pages may read answers to HTTP requests. An empty list allows all.
+    /// The origins whose web pages may read responses to HTTP requests. An empty list allows all.
     pub cors: Vec<String>,
     /// The host names that HTTP requests without TLS may ask for. An empty list allows all.
     pub host_whitelist: Vec<String>,
@@ -192,7 +193,7 @@ impl fmt::Display for ListenAddress {
 pub struct Keepalive {
     /// The time between two pings on one connection.
     pub interval: Duration,
-    /// How long a client may take to answer a ping. Then its connection is closed.
+    /// How long a client may take to respond to a ping. Then its connection is closed.
     pub timeout: Duration,
     /// The shortest time between two pings of a client. Clients that ping more often are
     /// disconnected.
@@ -203,7 +204,7 @@ pub struct Keepalive {
 /// `--warning-*-duration`.
 #[derive(Clone, Copy, Debug)]
 pub struct WarnAfter {
-    /// The limit of a unary call, from its arrival to its answer.
+    /// The timeout of a unary call, from its arrival to its response.
     pub unary: Duration,
     /// The limit of a read and of applying a log entry.
     pub apply: Duration,
@@ -224,7 +225,7 @@ pub enum AutoCompaction {
 const MESSAGE_OVERHEAD_BYTES: usize = 512 * 1024;
 
 impl Config {
-    /// Whether the member serves the page, which cannot work without the gateway.
+    /// Whether the member serves the web UI, which cannot work without the gateway.
     pub fn serves_ui(&self) -> bool {
         self.ui && self.grpc_gateway
     }

@@ -1,4 +1,4 @@
-//! Maps every refusal to its gRPC code and etcd's text. All services answer through this table, and
+//! Maps every refusal to its gRPC code and etcd's text. All services return errors through this table, and
 //! no other file chooses a code for a refusal.
 
 use std::borrow::Cow;
@@ -35,12 +35,12 @@ impl GrpcStatus {
     /// The client of a snapshot has stopped reading, and another one needs its turn.
     pub const SNAPSHOT_STALLED: Self = Self::of(
         Code::ResourceExhausted,
-        "etcdserver: the snapshot was ended, because its client stopped reading and other snapshots were waiting",
+        "etcdserver: the snapshot was aborted, because its client stopped reading and other snapshots were waiting",
     );
     /// bcrypt accepts no longer password.
     pub const PASSWORD_TOO_LONG: Self =
         Self::of(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
-    /// The server has only a public key, so another program must sign the tokens.
+    /// The server has only a public key, so another application must sign the tokens.
     pub const VERIFY_ONLY: Self = Self::of(
         Code::Unknown,
         "auth: token signing attempted with verify-only key",
@@ -67,7 +67,7 @@ impl GrpcStatus {
 
     /// A unary call has no message.
     pub const NO_MESSAGE: Self = Self::of(Code::Unknown, "EOF");
-    /// A call that is answered with a stream has no message.
+    /// A server-streaming call has no request message.
     pub const NO_MESSAGE_FOR_STREAM: Self = Self::of(
         Code::Internal,
         "cardinality violation: received no request message from non-client-streaming RPC",
@@ -149,15 +149,15 @@ impl GrpcStatus {
         )
     }
 
-    /// The state's answer does not belong to the request. This is a bug in Keystead.
+    /// The state machine's response does not match the request. This is a bug in Keystead.
     pub fn mismatched(answer: &keystead_state::Reply) -> Self {
         tracing::error!(
             ?answer,
-            "the state's answer is not to the request that was made"
+            "the state machine's response does not match the request"
         );
         Self::of(
             Code::Internal,
-            "etcdserver: the answer is not to the request that was made",
+            "etcdserver: the response does not match the request",
         )
     }
 }

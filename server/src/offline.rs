@@ -52,7 +52,7 @@ pub enum OfflineError {
     File(RestoreError),
     /// No temporary directory can be created.
     #[error(
-        "the temporary directory for a copy of the file cannot be used; TMPDIR chooses another: {0}"
+        "the temporary directory for a copy of the file cannot be used; set TMPDIR to use another directory: {0}"
     )]
     Temporary(#[from] io::Error),
 }

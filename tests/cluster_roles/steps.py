@@ -141,7 +141,7 @@ class Steps:
 
     def abort(self, cluster: Cluster) -> None:
         aborted = run(cluster.command(f"--command-timeout={self._limit_secs(cluster)}s", "standby", "abort"))
-        if self._tell(aborted) or "never finishes" in aborted.stderr:
+        if self._tell(aborted) or "can no longer finish" in aborted.stderr:
             self._known[cluster].may_take_over = False
             self.world.counts["aborts"] += 1
 

@@ -1,4 +1,4 @@
-//! What a new member is told about itself and its cluster.
+//! The bootstrap configuration of a new member: its own identity and its initial cluster.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub struct Registry {
     pub request_timeout: Duration,
     /// The time between two pings on a connection in use.
     pub keepalive_interval: Duration,
-    /// How long the answer to a ping may take.
+    /// How long to wait for the response to a keepalive ping.
     pub keepalive_timeout: Duration,
 }
 

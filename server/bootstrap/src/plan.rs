@@ -16,15 +16,15 @@ use crate::{ids, peer_urls};
 pub enum BootstrapError {
     /// The member must join a running cluster, but no member of that cluster answered.
     #[error(
-        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs: does a member \
-         of the cluster run at one of the addresses in --initial-cluster?"
+        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs: is a \
+         cluster member running at one of the addresses in --initial-cluster?"
     )]
     NoAnswer,
     /// The other members are etcd's. The text is the peer URL of one.
     #[error(
-        "the member at {0} is etcd, and Keystead and etcd cannot be members of one cluster. To move the cluster, save a \
-         snapshot with `keystead snapshot save`, stop etcd, and run `keystead snapshot restore` for each member. If this \
-         member was added to etcd, undo that with `etcdctl member remove`"
+        "the member at {0} is etcd, and Keystead and etcd cannot be members of one cluster. To migrate the cluster, \
+         save a snapshot with `keystead snapshot save`, stop etcd, and run `keystead snapshot restore` for each \
+         member. If this member was added to etcd, undo that with `etcdctl member remove`"
     )]
     Etcd(String),
     /// The running cluster has another number of members than `--initial-cluster`.
@@ -43,8 +43,8 @@ pub enum BootstrapError {
     Unmatched(Vec<String>),
     /// The member has run in this cluster before and its data directory is lost.
     #[error(
-        "member {0:x} has already been bootstrapped: a member that lost its data directory is removed and added anew, \
-         with --initial-cluster-state=existing"
+        "member {0:x} has already been bootstrapped: if it lost its data directory, remove it and add it again with \
+         --initial-cluster-state=existing"
     )]
     Bootstrapped(u64),
     /// The running cluster uses a format that this release does not understand.

@@ -46,13 +46,13 @@ pub struct Opened {
 pub enum OpenError {
     /// The directory contains other files, or a store without its `CURRENT` file.
     #[error(
-        "{0} is not a Keystead store: it has no file CURRENT. Give an empty directory, or restore the file: \
-         it holds the name of the env- directory that is the store's"
+        "{0} is not a Keystead store: it has no file CURRENT. Specify an empty directory, or restore the file: it \
+         contains the name of the store's active env- directory"
     )]
     NotAStore(PathBuf),
     /// `CURRENT` names a directory that does not exist.
     #[error(
-        "{0} does not name a directory that exists. Restore the member's data from a snapshot or its peers"
+        "{0} does not refer to an existing directory. Restore the member's data from a snapshot or its peers"
     )]
     BrokenPointer(PathBuf),
     /// A newer version of Keystead wrote the store.

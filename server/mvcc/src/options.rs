@@ -21,7 +21,7 @@ pub struct Options {
     pub compaction_reads_all: bool,
     /// How many read transactions may be open at once: two for each reading thread, and a margin.
     pub max_readers: u32,
-    /// How much an export or a hash may keep from being reused before it is ended, if the store is smaller than this.
+    /// How many bytes an export or a hash may pin before it is aborted, if the store is smaller than this.
     /// See [`Flusher::limit_long_reads`](crate::Flusher::limit_long_reads).
     pub long_read_bytes: u64,
     /// No index checkpoint is written for fewer new rows than this: reading them at start is faster.

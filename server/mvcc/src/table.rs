@@ -1,4 +1,5 @@
-//! The small tables beside the history. The state machine keeps leases, alarms, members, users and roles in them.
+//! The small tables that are stored alongside the history. The state machine keeps leases, alarms, members, users and
+//! roles in them.
 //!
 //! This crate does not interpret their keys and values.
 

@@ -83,7 +83,7 @@ fn trim_heaps_of_ended_threads(count: usize) {
     }
 }
 
-/// Returns the freed memory at the end of this thread's heap to the system. Call it before a thread ends.
+/// Returns the freed memory at the end of this thread's heap to the system. Call it before a thread exits.
 ///
 /// glibc keeps the heap for a later thread. It shortens a heap only when the free part at its end exceeds the limit of
 /// [`reuse_freed_memory`], so this function exceeds it with blocks that it never touches.

@@ -1,4 +1,4 @@
-//! This process, its threads and the programs that it starts: limits, priority and usage.
+//! This process, its threads and its child processes: limits, priority and usage.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -54,12 +54,13 @@ pub fn major_faults() -> u64 {
 /// Reads what this process uses.
 ///
 /// # Errors
-/// The system does not tell, as on Linux without `/proc`.
+/// The operating system does not provide the figures, as on Linux without `/proc`.
 pub fn process_usage() -> io::Result<ProcessUsage> {
     os::process_usage()
 }
 
-/// Makes the kernel send SIGTERM to the program when the thread that starts it ends. Does nothing on macOS, which cannot.
+/// Makes the kernel send SIGTERM to the child process when the thread that spawned it exits. Does nothing on macOS,
+/// which has no such feature.
 pub fn stop_with_this_thread(command: &mut Command) {
     os::stop_with_this_thread(command);
 }

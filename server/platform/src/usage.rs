@@ -3,7 +3,7 @@
 /// What this process uses, for the metrics.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ProcessUsage {
-    /// CPU time in the program and in the kernel.
+    /// User and system CPU time.
     pub cpu_secs: f64,
     /// When the process started, since the Unix epoch.
     pub start_secs: f64,

@@ -25,8 +25,8 @@ pub struct Config {
     pub wal_dir: Option<PathBuf>,
     /// The ids of this member and its cluster. A directory that was used before must have the same ids.
     pub identity: Identity,
-    /// The voters of a new cluster, with their ids, names and peer URLs; the same list on every founder. Ignored if the
-    /// directory was used before. Empty if the member joins a running cluster.
+    /// The voters of a new cluster, with their ids, names and peer URLs; the same list on every initial member. Ignored
+    /// if the directory was used before. Empty if the member joins a running cluster.
     pub founders: Vec<Member>,
     /// Whether to continue as the only member, for good, if the other members are lost. The log gets an entry that removes
     /// them.

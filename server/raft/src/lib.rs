@@ -1,4 +1,5 @@
-//! Consensus: openraft behind a small interface. The server only uses [`Consensus`], and no other crate names openraft.
+//! Consensus: openraft behind a small interface. The server only uses [`Consensus`], and no other crate refers to
+//! openraft.
 //!
 //! A write passes through these modules in turn:
 //!
@@ -7,11 +8,12 @@
 //! | `proposing` | The record waits in a queue, and enters a log entry with all others that wait. |
 //! | `log_storage` | The entry is written to the log and synced. |
 //! | `peers`, `serving` | The leader sends the entry, and the other members receive it. |
-//! | `applying` | The committed entry changes the state, and the client is answered. |
+//! | `applying` | The committed entry changes the state, and the client gets its response. |
 //! | `flushing` | Later, the store gets the change and the log is purged. |
 //!
-//! `reading`, `leading`, `membership`, `checks` and `disks` work beside this path, and `starting` puts everything together. Imports
-//! run one way: `types < log_storage < applying, disks < peers < leading, checks < proposing, reading < serving < starting`.
+//! `reading`, `leading`, `membership`, `checks` and `disks` work alongside this path, and `starting` puts everything
+//! together. Imports run one way:
+//! `types < log_storage < applying, disks < peers < leading, checks < proposing, reading < serving < starting`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

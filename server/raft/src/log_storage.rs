@@ -1,8 +1,8 @@
 //! openraft's log storage on top of the write-ahead log.
 //!
 //! It only translates. Votes, entries, truncations and purges go into the log's single queue in the order in which openraft
-//! sends them. `append` returns as soon as the entries can be read; the log's thread tells openraft when they are durable.
-//! The commit index is stored with the next batch and causes no sync of its own.
+//! sends them. `append` returns as soon as the entries can be read; the log's thread notifies openraft when they are
+//! durable. The commit index is stored with the next batch and causes no sync of its own.
 
 use std::fmt::Debug;
 use std::io;
@@ -254,7 +254,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
             tracing::info!(
                 from = kept,
                 entries,
-                "gave up entries that the leader does not have"
+                "truncated log entries that the leader does not have"
             );
         }
         self.log.wal.truncate_after(last_kept.map(|id| id.index))?;

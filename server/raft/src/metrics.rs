@@ -35,7 +35,7 @@ pub struct Metrics {
     pub leader_changes: SharedCounter,
     /// Heartbeats that this member, as the leader, sent too late.
     pub late_heartbeats: SharedCounter,
-    /// Linearizable reads that waited too long for the leader's answer.
+    /// Linearizable reads that waited too long for the leader's response.
     pub slow_read_indexes: SharedCounter,
     /// Failed rounds of linearizable reads, which were repeated.
     pub failed_read_indexes: SharedCounter,
@@ -79,7 +79,7 @@ pub struct PeerMetrics {
     pub connections: Gauge,
     /// Connections to it that were lost.
     pub disconnections: Counter,
-    /// The time between a heartbeat and its answer, in nanoseconds: the shortest of every ten.
+    /// The time between a heartbeat and its response, in nanoseconds: the shortest of every ten.
     pub round_trips: Histogram,
     /// Snapshots sent to it.
     pub sent_snapshots: SnapshotMetrics,

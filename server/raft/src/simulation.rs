@@ -182,7 +182,7 @@ impl Consensus {
         .await
     }
 
-    /// Whether the member's core has ended, for example after a disk failure.
+    /// Whether the member's core has stopped, for example after a disk failure.
     pub fn has_ended(&self) -> bool {
         let metrics = self.0.raft.metrics();
         metrics.borrow_watched().running_state.is_err() || self.0.wal.failure().is_some()

@@ -1,5 +1,5 @@
-//! Tells open streams that their user was deleted. A watch checks permissions only when it is created, and would otherwise
-//! deliver keys for ever.
+//! Notifies open streams that their user was deleted. A watch checks permissions only when it is created, and would
+//! otherwise deliver keys for ever.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! JSON Web Tokens (RFC 7519) in compact form, with etcd's claims: the user, the expiry time and
 //! the revision of users and roles. Any member with the key can verify them. A token cannot be
-//! revoked: it ends when it expires or when users and roles change.
+//! revoked: it is valid until it expires or until users and roles change.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -1,5 +1,5 @@
 //! Authentication: verifies passwords and issues tokens for them. The replicated state checks what
-//! a user may do, and the services send the answers.
+//! a user may do, and the services send the responses.
 
 mod algorithm;
 mod caller;

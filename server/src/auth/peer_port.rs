@@ -36,8 +36,9 @@ impl PeerPort {
         if self.admits_clients {
             self.warned.call_once(|| {
                 tracing::warn!(
-                    "authentication is on, but the peer port admits what the client port admits, and checks no permissions: \
-                     use https peer URLs with a --peer-trusted-ca-file of their own, or with --peer-cert-allowed-cn"
+                    "authentication is on, but the peer port accepts every client that the client port accepts, and \
+                     checks no permissions: use https peer URLs with a --peer-trusted-ca-file of their own, or with \
+                     --peer-cert-allowed-cn"
                 );
             });
         }

@@ -1,10 +1,10 @@
-//! The memory budget: one limit for all requests, answers and events in flight.
+//! The memory budget: one limit for all requests, responses and events in flight.
 //!
-//! The budget has four parts of fixed size, so that no kind of traffic starves another. A call that holds memory of one part
-//! waits only for a later part, in the order requests, events, answers. So calls cannot wait for each other in a circle,
-//! and a client that stops sending or reading loses its memory when others need it ([`Stall`]).
+//! The budget has four pools of fixed size, so that no kind of traffic starves another. A call that holds memory from
+//! one pool waits only for a later pool, in the order requests, events, responses. So calls cannot deadlock, and a
+//! client that stops sending or reading loses its memory when others need it ([`Stall`]).
 //!
-//! Small messages never wait for the budget, and cost it no operation that threads share.
+//! Small messages never wait for the budget, and need no synchronization between threads.
 
 mod pool;
 mod stall;
@@ -14,7 +14,7 @@ use keystead_state::Refusal;
 pub use pool::{Pool, Reservation, Share};
 pub(crate) use stall::Stall;
 
-/// The smallest budget. Its answers can hold the largest request of the default size.
+/// The smallest budget. Its pool for responses can hold the largest request of the default size.
 pub const MIN_BYTES: usize = 16 << 20;
 /// An answer up to this size never waits.
 pub(crate) const SMALL_ANSWER_BYTES: usize = 32 << 10;

@@ -26,9 +26,13 @@ pub(crate) async fn run(member: Arc<LocalMember>) {
             return;
         }
         match promote(&member, id).await {
-            Ok(_) => return tracing::info!("this learner has caught up, and now has a vote"),
+            Ok(_) => {
+                return tracing::info!(
+                    "this learner has caught up and was promoted to a voting member"
+                );
+            }
             Err(status) if attempt.is_multiple_of(ATTEMPTS_PER_WARNING) => {
-                tracing::warn!(error = %status.message, "this learner has no vote yet");
+                tracing::warn!(error = %status.message, "this learner has not been promoted yet");
             }
             Err(_) => {}
         }

@@ -1,7 +1,7 @@
-//! Requests that only the leader can answer: lease renewals, remaining lease times and membership
+//! Requests that only the leader can serve: lease renewals, remaining lease times and membership
 //! changes. A member that does not lead forwards them for its clients.
 //!
-//! This file encodes and answers the requests. Consensus carries them as plain bytes.
+//! This file encodes and handles the requests. Consensus carries them as plain bytes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,8 +35,7 @@ pub(crate) async fn answer(
     Some(LeaderAnswer { what }.encode_to_vec().into())
 }
 
-/// Answers a request about leases. Returns None if this member does not lead or the request is
-/// another one.
+/// Handles a lease request. Returns None if this member is not the leader or the request is not about leases.
 pub async fn answer_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option<Bytes> {
     let what = match LeaderRequest::decode(request).ok()?.what? {
         leader_request::What::Renew(id) => match lessor.renew(id).await {

@@ -1,4 +1,4 @@
-//! What a member asks of the other members: changes of the membership, and calls that only the leader answers.
+//! Requests from a member to other members: membership changes, and calls that only the leader can serve.
 
 pub(crate) mod auto_promotion;
 pub(crate) mod change_queue;

@@ -45,7 +45,7 @@ async fn raise_alarm(member: &LocalMember, culprit: u64) -> Result<(), Refusal> 
     let raised = member.propose(RecordKind::Alarm, request.encode_to_vec().into());
     raised.await.map(drop).inspect_err(|refusal| {
         let member = id(culprit);
-        tracing::warn!(member, %refusal, "could not raise the alarm CORRUPT; trying again later");
+        tracing::warn!(member, %refusal, "could not raise the CORRUPT alarm; trying again later");
     })
 }
 

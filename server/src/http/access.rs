@@ -1,7 +1,7 @@
 //! Checks the host and the origin of HTTP requests. `--host-whitelist` protects against DNS
 //! rebinding. `--cors` lists the origins whose web pages may call the member. A browser sends a
-//! simple POST or opens a WebSocket without asking first, so those of other origins are refused
-//! here. Their other requests change nothing, and the browser hides the answers.
+//! simple POST or opens a WebSocket without a preflight request, so such requests from other origins are refused here.
+//! Their other requests change nothing, and the browser hides the responses.
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
@@ -17,7 +17,7 @@ use crate::net::{HttpRequest, rejection};
 
 /// etcd's answer to users of certificates.
 const NAME_IS_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected";
-const FOREIGN_PAGE: &str = "--cors does not allow pages of this origin to call the member";
+const FOREIGN_PAGE: &str = "--cors does not allow web pages from this origin to call the member";
 /// Allows every host or origin.
 const ANY: &str = "*";
 

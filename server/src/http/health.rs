@@ -1,4 +1,4 @@
-//! Answers `/health`, which load balancers and the probes of older kubeadm releases request.
+//! Serves `/health`, which load balancers and the probes of older kubeadm releases request.
 
 use http::request::Parts;
 use http::{Response, StatusCode, header};
@@ -15,7 +15,7 @@ struct Health {
     reason: String,
 }
 
-/// Answers `/health`. The parameter `exclude` names an alarm to ignore. With `serializable=true`,
+/// Serves `/health`. The parameter `exclude` names an alarm to ignore. With `serializable=true`,
 /// the answer depends neither on the other members, nor on the cluster's role, nor on the disks'
 /// speed: liveness probes ask so, and a restart repairs none of these.
 pub(super) async fn answer(member: &LocalMember, head: &Parts) -> Answer {

@@ -1,5 +1,5 @@
-//! Answers HTTP requests that are not gRPC: health, metrics, version and variables for operators,
-//! the JSON gateway to the gRPC services, and the page. [`access`] checks a client's request first.
+//! Serves HTTP requests that are not gRPC: health, metrics, version and `/debug/vars` for operators,
+//! the JSON gateway to the gRPC services, and the web UI. [`access`] checks a client's request first.
 //! The shard's connections call this.
 
 mod access;

@@ -1,4 +1,4 @@
-//! Answers `/version`, `/metrics` and `/debug/vars`, the variables that Go programs publish.
+//! Serves `/version`, `/metrics` and `/debug/vars` (Go's `expvar` endpoint).
 
 use std::env;
 

@@ -1,4 +1,4 @@
-//! Answers `/livez` and `/readyz`, the probes of Kubernetes. Each consists of checks, and each
+//! Serves `/livez` and `/readyz` for Kubernetes probes. Each consists of checks, and each
 //! check also has a path of its own, such as `/readyz/data_corruption`.
 
 use http::StatusCode;

@@ -1,4 +1,5 @@
-//! Answers `/ui/` with the files of the page. They need no user: the page gets all data through the gateway.
+//! Serves the static files of the web UI at `/ui/`. They need no authentication: the web UI gets all data through the
+//! gateway.
 
 use http::request::Parts;
 use keystead_page::{Context, Hosts};

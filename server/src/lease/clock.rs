@@ -26,8 +26,8 @@ impl Clock for BootClock {
     }
 }
 
-/// The time in which this process ran. A member that is frozen cannot hear renewals, so that time
-/// must not count for leases. The task [`RunningClock::tick`] must run beside it.
+/// The time in which this process ran. A member that is frozen cannot receive renewals, so that time
+/// must not count for leases. The task [`RunningClock::tick`] must run concurrently.
 pub struct RunningClock<C> {
     clock: C,
     /// The last reading of `clock`, and this clock's time then.

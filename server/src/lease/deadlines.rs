@@ -4,7 +4,7 @@
 //! the lease's deadline. The queue keeps the older, earlier deadline, and looks up the new one when
 //! that time comes. Renewing therefore costs one lookup, however many leases there are.
 //!
-//! A checkpoint tells a future leader how much time a lease has left. After a renewal that would be
+//! A checkpoint records, for a future leader, how much time a lease has left. After a renewal that would be
 //! too little, so a renewal waits until the lease's checkpoint is cleared.
 
 use std::cmp::Reverse;

@@ -107,9 +107,8 @@ impl Lessor {
         *deadlines = fresh;
     }
 
-    /// Notes the lease changes of an applied entry. Must be called before the proposers get their
-    /// answers, so that a client that asks about a lease it has just granted or revoked gets the
-    /// right answer.
+    /// Notes the lease changes of an applied entry. Must be called before the proposers get their responses, so that a
+    /// client that asks about a lease it has just granted or revoked gets the correct result.
     pub fn applied(&self, changes: &[LeaseChange]) {
         if changes.is_empty() {
             return;

@@ -44,7 +44,7 @@ impl Renewals {
     /// Renews a lease for its whole TTL.
     ///
     /// # Errors
-    /// [`Refusal::NoLeader`] when no leader answered in time. The lease may have been renewed.
+    /// [`Refusal::NoLeader`] when no leader responded in time. The lease may have been renewed.
     pub async fn renew(&self, id: i64) -> Result<Renewal, Refusal> {
         let mut waited = Duration::ZERO;
         loop {
@@ -71,7 +71,7 @@ impl Renewals {
     /// Returns the remaining time of a lease, or None if it does not exist.
     ///
     /// # Errors
-    /// [`Refusal::NoLeader`] when there is no leader or it did not answer, and the errors of a read
+    /// [`Refusal::NoLeader`] when there is no leader or it did not respond, and the errors of a read
     /// barrier.
     pub async fn remaining(&self, id: i64) -> Result<Option<Remaining>, Refusal> {
         let mut waited = Duration::ZERO;

@@ -182,7 +182,7 @@ impl LocalMember {
             alarm: AlarmType::Nospace.into(),
         };
         if let Ok(record) = self.record(RecordKind::Alarm, request.encode_to_vec().into()) {
-            tracing::warn!("the storage quota is exceeded; raising the alarm NOSPACE");
+            tracing::warn!("the storage quota is exceeded; raising the NOSPACE alarm");
             let sink: Arc<dyn ReplySink> = Arc::new(IgnoreReplies);
             self.consensus.propose(&sink, vec![(0, record)]);
         }

@@ -87,7 +87,7 @@ impl Proposals {
         proposals
     }
 
-    /// Proposes `record` and answers `responder` with its outcome.
+    /// Proposes `record` and sends its outcome to `responder`.
     pub fn submit(&self, record: Record, responder: Responder, timeout: Option<Duration>) {
         let deadline = timeout.map(|timeout| Instant::now() + timeout);
         let token = self.slots.borrow_mut().insert(Slot {

@@ -77,7 +77,7 @@ pub struct RunningMember {
 pub enum StartError {
     /// An address is in use or does not belong to this host.
     #[error(
-        "cannot listen on {address}: {error}; stop what uses it, or choose another with --{flag}"
+        "cannot listen on {address}: {error}; stop the process that uses it, or choose another address with --{flag}"
     )]
     Listen {
         /// The address.
@@ -105,7 +105,7 @@ pub enum StartError {
     /// Another member reports that this one was removed from the cluster.
     #[error(
         "the member has been permanently removed from the cluster: its data directory must not be used again; add the \
-         member anew, with an empty one"
+         member again with an empty data directory"
     )]
     Removed,
     /// The data directory belongs to another member of the cluster.

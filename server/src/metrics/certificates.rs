@@ -1,4 +1,5 @@
-//! When the member's certificates and authorities begin and end, and how many revocations it enforces.
+//! Metrics for the validity periods of the member's certificates and CA certificates, and for the revocations that it
+//! enforces.
 
 use keystead_metrics::Families;
 use keystead_tls::{Revocations, Validity};
@@ -19,17 +20,17 @@ pub(super) fn collect(
     };
     families.gauges(
         "keystead_certificate_expiry_timestamp_seconds",
-        "When a certificate or an authority that this member uses ends.",
+        "Expiry time of a certificate or CA certificate that this member uses.",
         series(|it| it.end_secs),
     );
     families.gauges(
         "keystead_certificate_start_timestamp_seconds",
-        "When a certificate or an authority that this member uses began to be valid.",
+        "Start of the validity period of a certificate or CA certificate that this member uses.",
         series(|it| it.start_secs),
     );
     families.gauge(
         "keystead_certificate_revocations",
-        "The revocations of `keystead cert` that this member enforces.",
+        "Number of certificate revocations made with `keystead cert` that this member enforces.",
         revocations.count() as f64,
     );
 }

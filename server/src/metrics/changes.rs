@@ -13,7 +13,7 @@ pub(crate) struct ChangeStreams {
 pub(super) fn collect(streams: &ChangeStreams, lags: Vec<u64>, families: &mut Families) {
     families.gauge(
         "keystead_changes_streams",
-        "Backups and standbys that read this member's log.",
+        "Number of backup agents and standbys that are reading this member's log.",
         lags.len() as f64,
     );
     families.gauge(
@@ -28,7 +28,7 @@ pub(super) fn collect(streams: &ChangeStreams, lags: Vec<u64>, families: &mut Fa
     );
     families.counter(
         "keystead_changes_gaps_total",
-        "Times that the log could not continue where a backup or a standby had stopped.",
+        "Number of times that a backup or a standby could not resume from its position in the log.",
         streams.gaps.get(),
     );
 }

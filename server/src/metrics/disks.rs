@@ -1,5 +1,5 @@
-//! The metrics `keystead_disk_*`. etcd's histograms get a sample only when a sync ends, so they show
-//! nothing of a disk that hangs.
+//! The metrics `keystead_disk_*`. etcd's histograms get a sample only when a sync completes, so they do not reveal a
+//! stalled disk.
 
 use keystead_metrics::Families;
 use keystead_raft::Disk;
@@ -17,7 +17,7 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let is_stalled = |disk| f64::from(u8::from(consensus.disk_trouble(disk).is_some()));
     families.gauges(
         "keystead_disk_stalled",
-        "1 while the disk does not answer, or is much slower than those of the other members.",
+        "1 while the disk is unresponsive, or is much slower than those of the other members.",
         Disk::ALL.map(|disk| (labels(disk), is_stalled(disk))),
     );
 }

@@ -15,27 +15,28 @@ pub(super) fn collect(budget: &Budget, families: &mut Families) {
     };
     gauges(
         "keystead_memory_budget_bytes",
-        "The size of a part of the memory budget.",
+        "Size of each pool of the memory budget.",
         Pool::limit_bytes,
     );
     gauges(
         "keystead_memory_used_bytes",
-        "Bytes in use of a part of the memory budget.",
+        "Bytes in use in each pool of the memory budget.",
         Pool::used_bytes,
     );
     gauges(
         "keystead_memory_waiting_calls",
-        "Calls that wait for a part of the memory budget.",
+        "Number of calls waiting for memory from each pool of the memory budget.",
         Pool::waiting,
     );
     families.counters(
         "keystead_memory_refusals_total",
-        "Calls and watchers that did not fit in a part of the memory budget.",
+        "Calls and watchers that did not fit in a pool of the memory budget.",
         parts().map(|(labels, pool)| (labels, pool.refusals())),
     );
     families.counters(
         "keystead_memory_stalled_clients_total",
-        "Calls and connections that were ended because they stalled while a part of the memory budget was short.",
+        "Calls and connections that were terminated because they stalled while a pool of the memory budget was \
+         exhausted.",
         parts().map(|(labels, pool)| (labels, pool.stalls())),
     );
 }

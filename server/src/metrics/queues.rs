@@ -28,16 +28,16 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
         (
             Unit::Entries,
             "keystead_queue_entries",
-            "Entries that wait in a queue.",
+            "Number of entries waiting in a queue.",
             "keystead_queue_limit_entries",
-            "Entries that may wait in a queue before callers wait.",
+            "Capacity of a queue in entries. Callers wait when it is reached.",
         ),
         (
             Unit::Bytes,
             "keystead_queue_bytes",
-            "Bytes that wait in a queue.",
+            "Number of bytes waiting in a queue.",
             "keystead_queue_limit_bytes",
-            "Bytes that may wait in a queue before callers wait.",
+            "Capacity of a queue in bytes. Callers wait when it is reached.",
         ),
     ] {
         let counted = || queues.iter().filter(|queue| queue.unit == unit);

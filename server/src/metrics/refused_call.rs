@@ -22,7 +22,7 @@ const CAUSES: [(Refusal, &str); 6] = [
     (Refusal::NoSpace, "refused a call for lack of space"),
     (
         Refusal::TooManyRequests,
-        "refused a call because too many wait",
+        "refused a call because too many calls are waiting",
     ),
 ];
 

@@ -94,12 +94,12 @@ fn identity(member: &LocalMember, families: &mut Families) {
     );
     families.gauge(
         "keystead_cluster_format",
-        "The format that the cluster uses. Releases that do not understand it cannot take part.",
+        "The format that the cluster uses. Releases that do not support it cannot run in the cluster.",
         member.reader.format().number().into(),
     );
     families.gauge(
         "keystead_newest_format",
-        "The newest format that this release understands.",
+        "The newest format that this release supports.",
         keystead_state::Format::NEWEST.number().into(),
     );
     let cluster_version = member.reader.cluster_version();

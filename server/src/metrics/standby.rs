@@ -14,13 +14,13 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     });
     families.gauges(
         "keystead_cluster_role",
-        "1 for the role that the cluster has, 0 for the others.",
+        "1 for the cluster's current role, 0 for the other roles.",
         roles,
     );
     let standing = member.standing();
     families.gauge(
         "keystead_standby_two_primaries",
-        "1 while this member knows that both its cluster and another one with the same history accept writes.",
+        "1 while this member detects split brain: its cluster and another with the same history both accept writes.",
         f64::from(u8::from(standing.two_primaries)),
     );
     if member.config.replicator.is_none() || current == Role::Primary {
@@ -29,18 +29,18 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let report = standing.report;
     families.gauges(
         "keystead_standby_lag_seconds",
-        "The time since this member last had all changes of its source. Absent if that is not known.",
+        "Replication lag: the time since this member was last caught up with its source. Absent if unknown.",
         report.lag.map(|lag| ([], lag.as_secs_f64())),
     );
     let behind = (report.source_revision - member.reader.store().current()).max(0);
     families.gauges(
         "keystead_standby_lag_revisions",
-        "The source's newest known revision minus this member's. Absent until the source has answered.",
+        "The source's newest known revision minus this member's. Absent until the source has responded.",
         (report.source_revision > 0).then_some(([], behind as f64)),
     );
     families.gauge(
         "keystead_standby_stalled",
-        "1 while this member knows why the standby does not advance. `keystead standby status` tells the reason.",
+        "1 while a known problem blocks replication to the standby. `keystead standby status` shows the reason.",
         f64::from(u8::from(standing.problem.is_some())),
     );
 }

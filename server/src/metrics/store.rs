@@ -136,7 +136,7 @@ fn automatic_defragmentations(member: &LocalMember, families: &mut Families) {
     ];
     families.counters(
         "keystead_auto_defrag_total",
-        "Defragmentations that the member decided on by itself, by their result.",
+        "Number of automatic defragmentations, by result.",
         results.map(|(result, count)| ([("result", result.to_owned())], count.get())),
     );
 }

@@ -142,7 +142,8 @@ impl Permits {
             self.warned = Some(Instant::now());
             tracing::warn!(
                 limit = self.limit,
-                "reached the limit of client connections, so new ones wait: close some, or raise the limit on open files"
+                "reached the limit of client connections, so new connections must wait: close some, or raise the \
+                 limit on open files"
             );
         }
         let permit = self.free.clone().acquire_owned().await;

@@ -1,4 +1,4 @@
-//! Counts the bytes of answers that a connection cannot send because its client does not read.
+//! Counts the response bytes that a connection cannot send because its client does not read.
 //! Above a limit, the connection accepts no further calls. A client that sends requests but never
 //! reads therefore costs a bounded amount of memory.
 

@@ -1,4 +1,4 @@
-//! A call from a client, and the single answer that it gets. The connection creates a [`Call`] and
+//! A call from a client, and the single response that it gets. The connection creates a [`Call`] and
 //! passes it to the [`Handler`](super::Handler). This file checks gRPC's rules for requests before
 //! any service sees the call.
 
@@ -30,7 +30,7 @@ const ANSWER_OVERHEAD_BYTES: usize = 1 << 10;
 /// How often an answer is in memory on its way to JSON. The decoded form of a short key takes most of that.
 const JSON_COPIES: usize = 8;
 
-/// A call that has not been answered yet.
+/// A call that has no response yet.
 pub struct Call {
     /// The request's headers that services use.
     pub metadata: Metadata,
@@ -40,7 +40,7 @@ pub struct Call {
     responder: Responder,
 }
 
-/// Answers one call. Dropping it without an answer resets the stream.
+/// Sends the response to one call. Dropping it without a response resets the stream.
 pub struct Responder {
     respond: SendResponse<Bytes>,
     backlog: Rc<Backlog>,
@@ -128,7 +128,7 @@ impl Call {
         self.incoming.prefetched()
     }
 
-    /// Waits while too many answers of the call's connection are unsent.
+    /// Waits while too many responses on the call's connection are unsent.
     ///
     /// # Errors
     /// Too many calls wait.
@@ -136,7 +136,7 @@ impl Call {
         self.responder.room_for_answer().await
     }
 
-    /// Like [`Call::unary`], for a call that is answered with a stream. grpc-go has other errors for these.
+    /// Like [`Call::unary`], for a server-streaming call. grpc-go has other errors for these.
     pub fn server_stream(self, then: impl FnOnce(Bytes, Metadata, Responder) + 'static) {
         self.with_message(GrpcStatus::NO_MESSAGE_FOR_STREAM, then);
     }
@@ -245,7 +245,7 @@ impl Responder {
         Ok(())
     }
 
-    /// Answers with one message and the status OK. The message must have its prefix, as
+    /// Responds with one message and the status OK. The message must have its prefix, as
     /// [`grpc::framed`] creates it.
     pub fn answer(mut self, framed: Bytes) {
         self.meter.sent(&framed);
@@ -285,7 +285,7 @@ impl Responder {
         grpc::refuse_with(&mut self.respond, http, status);
     }
 
-    /// Opens an answer with many messages.
+    /// Opens a streaming response.
     ///
     /// # Errors
     /// [`Closed`] when the client is gone.

@@ -1,8 +1,8 @@
 //! Serves one client connection, in one task. [`http1`] serves HTTP/1.1. HTTP/2 is served here,
 //! with `h2`: in each round, the task collects the calls that have arrived, passes them to the
-//! handler, and then writes everything in one go, so that one write carries many answers.
+//! handler, and then writes everything in one go, so that one write carries many responses.
 //!
-//! A connection ends when the client closes it or stops answering pings, when an operator
+//! A connection is closed when the client disconnects or stops responding to pings, when an operator
 //! disconnects it or revokes its certificate, or some time after the member begins to stop.
 
 use std::future::{Future, poll_fn};

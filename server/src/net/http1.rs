@@ -1,4 +1,4 @@
-//! Serves one HTTP/1.1 connection with `hyper`. The [`Handler`] answers the requests. This file
+//! Serves one HTTP/1.1 connection with `hyper`. The [`Handler`] serves the requests. This file
 //! limits their headers and the time that a client may take to send them, and passes an upgraded
 //! connection to [`websocket`].
 

@@ -1,4 +1,4 @@
-//! Answers HTTP requests that are not gRPC calls on HTTP/2 connections. Clients that offer HTTP/2 in the
+//! Serves HTTP requests that are not gRPC calls on HTTP/2 connections. Clients that offer HTTP/2 in the
 //! TLS handshake get it, so browsers, curl and Prometheus send such requests to encrypted ports.
 
 use std::future::{Future, poll_fn};

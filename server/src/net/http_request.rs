@@ -1,4 +1,4 @@
-//! HTTP requests that are not gRPC calls, and their answers. `http1.rs` and `http2.rs` carry them for
+//! HTTP requests that are not gRPC calls, and their responses. `http1.rs` and `http2.rs` carry them for
 //! the two versions of the protocol.
 
 use std::convert::Infallible;
@@ -52,7 +52,7 @@ pub struct Http2Body {
     read_bytes: usize,
 }
 
-/// The body of an answer.
+/// The body of a response.
 pub enum ResponseBody {
     /// The whole body. Empty once it is sent.
     Whole(Bytes),
@@ -66,7 +66,7 @@ pub enum ResponseBody {
 pub struct WebSocketCall {
     /// The largest message that the client may send.
     pub max_message_bytes: usize,
-    /// Takes the client's messages and returns the answer. Each of its pieces must be one line of text.
+    /// Takes the client's messages and returns the response. Each of its pieces must be one line of text.
     pub start: Box<dyn FnOnce(RequestBody) -> LocalBoxFuture<'static, ResponseBody>>,
 }
 

@@ -1,6 +1,6 @@
 //! An in-memory gRPC connection of the member to itself. The JSON gateway calls the services
 //! through it, as in etcd, so its calls pass the same checks as those of any client. Each HTTP
-//! connection has its own, so a client that does not read its answers delays no other.
+//! connection has its own, so a client that does not read its responses delays no other.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -38,7 +38,7 @@ pub struct Loopback {
 /// Sends the requests of one call. Dropping it before [`Requests::finish`] resets the call.
 pub struct Requests(Outgoing);
 
-/// Receives the answers of one call.
+/// Receives the responses of one call.
 pub struct Answers {
     state: State,
     pool: Pool,
@@ -55,7 +55,7 @@ enum State {
     Open(Box<Incoming>),
 }
 
-/// A message of an answer.
+/// A response message.
 pub struct Received {
     /// The message without its prefix.
     pub message: Bytes,
@@ -80,7 +80,7 @@ impl Loopback {
         &self.limits.budget
     }
 
-    /// Starts a call. `is_stream` says whether it may have many answers.
+    /// Starts a call. `is_stream` says whether it may have many responses.
     ///
     /// # Errors
     /// The member is stopping.
@@ -132,7 +132,7 @@ impl Requests {
         self.0.ready().await
     }
 
-    /// Ends the requests of the call.
+    /// Closes the call's request stream.
     pub fn finish(self) {
         self.0.half_close();
     }

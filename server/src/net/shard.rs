@@ -28,7 +28,7 @@ pub struct StartShards<F> {
     pub limits: ConnectionLimits,
     /// Performs the TLS handshakes of encrypted addresses.
     pub tls: Option<Handshakes>,
-    /// The most open connections. Further ones wait in the kernel's queue until one ends.
+    /// The maximum number of open connections. Further ones wait in the listen backlog until one closes.
     pub connections: usize,
     /// Creates the handler of the shard with this number.
     pub handler: F,
@@ -73,7 +73,7 @@ where
 }
 
 impl Shards {
-    /// Waits until the threads have ended. That is some time after `stopping` became true.
+    /// Waits until the threads have exited. That is some time after `stopping` became true.
     pub fn join(self) {
         for thread in self.threads {
             if thread.join().is_err() {

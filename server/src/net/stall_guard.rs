@@ -1,5 +1,5 @@
-//! Ends a connection whose client has stopped reading its socket while memory is short. What h2, hyper and tungstenite have
-//! queued for a socket is freed only with the connection.
+//! Closes a connection whose client has stopped reading its socket while memory is short. What h2, hyper and
+//! tungstenite have queued for a socket is freed only with the connection.
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use crate::budget::{Budget, Stall};
 
 /// The cause in the log.
 pub(super) const STALLED: &str =
-    "the client has stopped reading, and other calls wait for its part of the memory budget";
+    "the client has stopped reading, and other calls are waiting for the memory that it holds";
 
 /// A socket whose writes fail when its client has stalled.
 pub(super) struct StallGuard {

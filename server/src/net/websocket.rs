@@ -1,5 +1,5 @@
 //! Serves a connection after its upgrade to WebSocket, with `tungstenite`. The client's messages
-//! become the lines of a request's body, and each piece of the answer becomes one message. The
+//! become the lines of a request's body, and each chunk of the response becomes one message. The
 //! [`Handler`](super::Handler) has checked the handshake.
 
 use std::future::poll_fn;

@@ -1,8 +1,8 @@
-//! Runs a read within the budget for answers.
+//! Runs a read within the memory budget for responses.
 //!
-//! The size of an answer is not known before it is read. So a first attempt gets memory for a usual answer. If that is too
-//! little, the attempt measures the rest without reading values, and the next one waits for that much. A read never waits
-//! for memory while it holds some, or a reader thread.
+//! The size of a response is not known before it is read. So a first attempt gets memory for a typical response. If
+//! that is too little, the attempt measures the rest without reading values, and the next one waits for that much. A
+//! read never waits for memory while it holds some, or a reader thread.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! The KV service: Range, Put, DeleteRange, Txn and Compact. It decodes and checks requests and
 //! passes them on; the replicated state executes them.
 //!
-//! The frequent calls are answered on the shard's own thread. A read is answered at once if this
-//! member already knows that its data is current and the read needs no disk. A write is answered
-//! when its log entry is applied. RangeStream is in `range_stream.rs`.
+//! The frequent calls are served on the shard's own thread. A read is served immediately if this
+//! member already knows that its data is current and the read needs no disk. A write returns when its log entry is
+//! applied. RangeStream is in `range_stream.rs`.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The Lease service. Grant and Revoke go through the log. The lessor answers TimeToLive and
+//! The Lease service. Grant and Revoke go through the log. The lessor serves TimeToLive and
 //! Leases. KeepAlive is a long stream of renewals, which need neither the log nor the store.
 
 use std::future::poll_fn;

@@ -1,8 +1,9 @@
-//! Refuses the calls that a cluster does not serve in its role, so that a client which also names the primary finds it.
+//! Refuses the calls that a cluster does not serve in its role, so that a client whose endpoints also include the
+//! primary fails over to it.
 //!
-//! Go's clientv3 takes its endpoints in turn, and repeats a refused call at the next one. So each call ends at the
-//! primary, and then it may be this member's turn again. A refused keepalive stream is opened anew only after a pause.
-//! If the client makes a call in every pause, its stream keeps coming here, and its sessions end.
+//! Go's clientv3 takes its endpoints in turn, and repeats a refused call at the next one. So each call eventually
+//! reaches the primary, and then it may be this member's turn again. A refused keepalive stream is opened anew only
+//! after a pause. If the client makes a call in every pause, its stream keeps coming here, and its sessions expire.
 //!
 //! When a stream has come twice, the member therefore holds that client's next refusals until the pause is over. A call
 //! that waits here has used this member's turn, and the stream goes to the next endpoint.

@@ -133,7 +133,9 @@ async fn wait_for_client(member: &LocalMember, outgoing: &mut Outgoing) -> Resul
         match timeout(STALL_LIMIT, outgoing.ready()).await {
             Ok(ready) => return ready.map_err(|_| GrpcStatus::cancelled()),
             Err(_) if member.snapshot_turns.are_awaited() => {
-                tracing::warn!("ended a snapshot whose client does not read, because others wait");
+                tracing::warn!(
+                    "aborted a snapshot whose client stopped reading, because other snapshots are waiting"
+                );
                 return Err(GrpcStatus::SNAPSHOT_STALLED);
             }
             Err(_) => {}

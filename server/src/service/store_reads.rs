@@ -1,5 +1,5 @@
-//! Answers the unary calls that read keys: at once on the shard's thread if that needs no disk and little memory, and otherwise from a reader
-//! thread.
+//! Serves the unary calls that read keys: immediately on the shard's thread if that needs no disk and little memory,
+//! and otherwise from a reader thread.
 
 use std::cell::Cell;
 use std::rc::Rc;

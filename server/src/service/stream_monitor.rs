@@ -1,4 +1,4 @@
-//! Ends streams that would otherwise run for ever: when the member stops, when their user is deleted, or
+//! Terminates streams that would otherwise run for ever: when the member stops, when their user is deleted, or
 //! when the leader is missing and the client requires one. One task per shard monitors the leader for all streams.
 
 use std::rc::Rc;

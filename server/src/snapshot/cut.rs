@@ -1,4 +1,5 @@
-//! Where the history in a snapshot file ends, so that a backup or a standby can continue exactly there.
+//! Reads the position at which the history in a snapshot file ends, so that a backup or a standby can resume exactly
+//! there.
 
 use std::path::Path;
 

@@ -1,5 +1,5 @@
-//! Reads the log of an etcd member: how far it is, because a member that was killed has entries that its database lacks, and
-//! which cluster etcdutl has restored.
+//! Reads the log of an etcd member to find its last index and the cluster that etcdutl has restored. The index matters
+//! because a member that was killed has log entries that its database lacks.
 //!
 //! ```text
 //! file     number 16 hexadecimal digits - first index 16 digits .wal

@@ -25,7 +25,7 @@ pub enum FileProblem {
     #[error(transparent)]
     Damage(#[from] Damage),
     /// A bbolt file of another program.
-    #[error("is a bbolt file of another program: it has no bucket `key`")]
+    #[error("is a bbolt file of another application: it has no bucket `key`")]
     NotEtcd,
     /// A record cannot be decoded.
     #[error("is damaged: the record {key} of the bucket `{bucket}` cannot be decoded")]

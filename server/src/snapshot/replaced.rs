@@ -1,9 +1,9 @@
-//! Finds the version that each row of a file replaced. Keystead's rows name it, and etcd's do not.
+//! Finds the version that each row of a file replaced. Keystead's rows record it, and etcd's do not.
 //!
 //! ```text
 //! first pass    the changes go to temporary files: all changes of a key to the same one
 //! resolve       one file at a time, with its newest versions in a map
-//! second pass   the answers come in the order of the rows
+//! second pass   the results come in the order of the rows
 //! ```
 //! So the memory does not grow with the number of keys. The files have a hash of each key in its place.
 

@@ -48,7 +48,7 @@ pub struct Replay {
 /// Everything that clients can read, for comparing two stores.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Contents {
-    /// The answer of HashKV for the newest revision.
+    /// The result of HashKV for the newest revision.
     pub hash: HashKv,
     /// Leases, alarms, users and roles. The members are those of a default cluster.
     pub tables: SnapshotTables,

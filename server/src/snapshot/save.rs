@@ -138,8 +138,8 @@ impl Rows {
 fn unreadable(error: ReadError) -> io::Error {
     match error {
         ReadError::Compacted => io::Error::other(
-            "the snapshot was ended, because it was read so slowly that writes needed its disk space, or because the \
-             member has replaced its store: take it again",
+            "the snapshot was aborted, because it was read so slowly that writes needed its disk space, or because \
+             the member has replaced its store: take it again",
         ),
         other => io::Error::other(other),
     }

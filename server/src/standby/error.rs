@@ -7,14 +7,15 @@ use keystead_state::{Format, Refusal};
 
 use crate::snapshot::{DifferenceError, FileError};
 
-/// Why [`Standby`](super::Standby) failed. Afterwards, [`place`](super::Standby::place) tells where to go on.
+/// Why [`Standby`](super::Standby) failed. Afterwards, [`place`](super::Standby::place) returns the position from which
+/// to resume.
 #[derive(Debug, thiserror::Error)]
 pub enum StandbyError {
     /// This member does not lead, or the cluster is no longer where the changes begin.
-    #[error("the standby's leader, role or place has changed")]
+    #[error("the standby's leader, role or replication position has changed")]
     Moved,
     /// The standby has this alarm of its own. It can go on when the alarm is disarmed.
-    #[error("the standby has the alarm {0}; it follows again when the alarm is disarmed")]
+    #[error("the standby has the alarm {0}; replication resumes when the alarm is disarmed")]
     Alarm(&'static str),
     /// The snapshot ends before the store does. One from another member of the source may do.
     #[error(
@@ -32,7 +33,7 @@ pub enum StandbyError {
     )]
     Contradicts(i64),
     /// The source's timeline and the store's have no common ancestor. Nothing was changed.
-    #[error("the source was restored or replaced, so it has another history than this cluster")]
+    #[error("the source was restored or replaced, so its history differs from this cluster's")]
     Unrelated,
     /// The source's records gave another revision here. A load of a snapshot repairs the store or refuses.
     #[error("the source's changes led to revision {store} here, and to revision {expected} there")]

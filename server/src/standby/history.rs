@@ -18,7 +18,7 @@ const UNBOUNDED: &[u8] = b"\0";
 
 /// Consecutive keys of one revision.
 pub struct Page {
-    /// The request to which an equal store answers with the same keys.
+    /// The request for which an identical store returns the same keys.
     pub request: RangeRequest,
     /// The keys and their values.
     pub kvs: Vec<KeyValue>,
@@ -27,7 +27,7 @@ pub struct Page {
 }
 
 impl Standby {
-    /// The answer of HashKV at `revision`.
+    /// The result of HashKV at `revision`.
     ///
     /// # Errors
     /// [`StandbyError::Refused`] if the store does not have the revision.

@@ -261,7 +261,7 @@ impl Standby {
         propose(&member, term, &follow, author).await
     }
 
-    /// Checks that the store has no revision that the source's timeline lacks. Passes if that cannot be told.
+    /// Checks that the store has no revision that the source's timeline lacks. Passes if that cannot be determined.
     ///
     /// # Errors
     /// [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`].

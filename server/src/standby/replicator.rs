@@ -1,4 +1,5 @@
-//! What a member needs from the program that feeds it as a standby. The member itself never calls its source.
+//! The interface between a standby member and the component that replicates from its source. The member itself never
+//! calls its source.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,8 +7,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_proto::internal::Promotion;
 
-/// Follows a source beside a member. Each call must limit its own time, because a promotion goes on when its client has
-/// left. Its error is the cause, for the operator.
+/// Replicates from a source, running alongside a member. Each call must enforce its own timeout, because a promotion
+/// continues after its client disconnects. Its error is the cause, for the operator.
 pub trait Replicator: Send + Sync {
     /// How far this member is behind. Must not block.
     fn report(&self) -> Report;
@@ -27,7 +28,7 @@ pub trait Replicator: Send + Sync {
 pub struct Report {
     /// The source's endpoints.
     pub source: Vec<String>,
-    /// The source's newest known revision; 0 if it has not answered yet.
+    /// The source's newest known revision; 0 if it has not responded yet.
     pub source_revision: i64,
     /// The time since the standby last had all changes of the source, if that is known.
     pub lag: Option<Duration>,
@@ -55,7 +56,7 @@ pub enum Rival {
 pub struct HandedOver {
     /// Whether the source is an etcd that still runs, with the alarm that stopped its writes.
     pub source_alarmed: bool,
-    /// What the hand-over could not make sure of.
+    /// Warnings about what the switchover could not guarantee.
     pub warnings: Vec<String>,
 }
 

@@ -26,18 +26,19 @@ impl LocalMember {
         let rival = report.rival.filter(|_| is_primary);
         let problem = match (forced, lineage.promotion.as_ref().map(|it| it.stage())) {
             (Some(successor), _) => Some(format!(
-                "the cluster at {} has taken over, and this one accepts writes too; use `keystead standby demote` here, \
-                 or stop that cluster and use `keystead standby resume` here",
+                "the cluster at {} has taken over, and this one accepts writes too (split brain); use `keystead \
+                 standby demote` here, or stop that cluster and use `keystead standby resume` here",
                 successor.client_urls.join(",")
             )),
             _ if !lineage.hold.is_empty() => Some(format!(
-                "{}; this cluster keeps its data and follows nothing. Serve them with `keystead standby promote --force`, \
-                 or save a snapshot and then use `keystead standby resume` or start with empty data directories",
+                "{}; this cluster keeps its data and has stopped replicating. Serve the data with `keystead standby \
+                 promote --force`, or save a snapshot and then use `keystead standby resume` or start with empty data \
+                 directories",
                 lineage.hold
             )),
             (_, Some(Stage::Begun)) => Some(
                 "a promotion is under way or was interrupted, and the source may be stopped; finish it with `keystead \
-                 standby promote`, or end it with `keystead standby abort`"
+                 standby promote`, or cancel it with `keystead standby abort`"
                     .to_owned(),
             ),
             (_, Some(Stage::Aborted)) => Some(

@@ -1,5 +1,5 @@
-//! The connections of one shard, and their sums by client. A client is a host, a user and a program, so a script that
-//! connects anew for each call is one client too.
+//! The connections of one shard, and their totals per client. A client is a host, a user and an application, so a
+//! script that reconnects for each call is one client too.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;

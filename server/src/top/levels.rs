@@ -1,4 +1,5 @@
-//! Keys as a tree, as the page draws it: a folder ends with a slash, and a leading slash belongs to the first name.
+//! Keys as a tree, as the web UI shows it: a directory ends with a slash, and a leading slash belongs to the first
+//! name.
 
 /// The child of a folder that is or contains `key`, and whether it is a folder. The folder is the first `folder_bytes` of
 /// the key.

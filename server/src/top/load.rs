@@ -1,5 +1,5 @@
-//! The recent load of a member. Counts are kept for the current period and the previous one, so that a single call tells the
-//! rates of the last five to ten seconds.
+//! The recent load of a member. Counts are kept for the current period and the previous one, so that a single call
+//! returns the rates of the last five to ten seconds.
 
 use std::collections::HashMap;
 use std::mem;

@@ -1,5 +1,6 @@
-//! Measures the space below prefixes. A measurement takes as long as the prefix is large, so it is not tied to a call: all
-//! who ask for the prefix share it, it ends when they stop asking, and its result is reused for a while.
+//! Measures the space below prefixes. The duration of a measurement grows with the data under the prefix, so it is not
+//! tied to a call: all callers for the prefix share it, it is cancelled when they stop polling, and its result is
+//! reused for a while.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

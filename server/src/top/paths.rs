@@ -1,8 +1,8 @@
 //! Finds the busiest keys and prefixes in bounded memory.
 //!
-//! A call counts for the first few levels of its key. If that level's table is full, it counts for the folder above. When
-//! the counts are read, each path with a small share is added to its folder. So one hot key appears by itself, and a load
-//! that is spread over a million keys appears as their prefix. No call is lost or counted twice.
+//! A call counts for the first few levels of its key. If that level's table is full, it counts for the parent prefix.
+//! When the counts are read, each path with a small share is added to its parent prefix. So one hot key appears by
+//! itself, and a load that is spread over a million keys appears as their prefix. No call is lost or counted twice.
 
 use std::collections::{BTreeMap, HashMap};
 

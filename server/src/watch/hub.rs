@@ -149,8 +149,8 @@ impl<H: History> Hub<H> {
         }
     }
 
-    /// Returns when this hub has dispatched everything that readers of the store can see now. Later
-    /// answers then never carry an older revision than the client has already seen.
+    /// Returns when this hub has dispatched everything that readers of the store can see now. Later responses then
+    /// never carry an older revision than the client has already seen.
     pub async fn wait_until_current(&self) {
         let target = self.core.borrow().history.revision();
         loop {

@@ -51,7 +51,7 @@ impl Publisher {
         }
     }
 
-    /// Tells every hub that the history has advanced without batches.
+    /// Notifies every hub that the history has advanced without batches.
     pub fn report_gap(&self) {
         for queue in self.queues.iter() {
             queue.push_gap();

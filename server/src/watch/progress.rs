@@ -2,7 +2,7 @@
 //!
 //! If the promise does not hold yet, the hub sends nothing, not even later. The client must ask
 //! again. The exception is a stream that fell behind because a previous version had to come from
-//! the disk: its client could not avoid that, so the answer follows the events.
+//! the disk: its client could not avoid that, so the progress message follows the events.
 
 use super::create::NO_WATCHER;
 use super::history::History;

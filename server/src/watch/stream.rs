@@ -30,7 +30,7 @@ impl<H: History> Hub<H> {
 }
 
 impl<H: History> Stream<H> {
-    /// Creates a watcher. The stream sends the answer, which may be a refusal.
+    /// Creates a watcher. The stream sends the response, which may be a refusal.
     pub async fn create(&self, create: &Create<'_>) {
         self.hub.wait_until_current().await;
         self.hub.core.borrow_mut().create(self.slot, create);
@@ -42,7 +42,7 @@ impl<H: History> Stream<H> {
         self.hub.core.borrow_mut().refuse(self.slot, reason);
     }
 
-    /// Cancels a watcher. An unknown id gets no answer.
+    /// Cancels a watcher. An unknown id gets no response.
     pub async fn cancel(&self, id: i64) {
         self.hub.wait_until_current().await;
         self.hub.core.borrow_mut().cancel(self.slot, id);
@@ -65,8 +65,8 @@ impl<H: History> Stream<H> {
         core.streams[self.slot as usize].watchers.len()
     }
 
-    /// Whether the stream has room for the answer to another request. The service stops reading
-    /// requests from a client that does not read its answers.
+    /// Whether the stream has room for the response to another request. The service stops reading
+    /// requests from a client that does not read its responses.
     pub fn has_room(&self) -> bool {
         self.hub.core.borrow().has_room(self.slot)
     }

@@ -1,4 +1,4 @@
-//! What other threads ask of a hub about a wait, and its answer.
+//! The requests about a wait that other threads send to a hub, and the hub's response.
 
 use keystead_mvcc::{ReadError, Row};
 use tokio::sync::oneshot;

@@ -1,4 +1,4 @@
-//! The response header of the replicated state's answers.
+//! The header of the responses that the replicated state returns.
 
 use keystead_proto::etcdserverpb::ResponseHeader;
 

@@ -1,6 +1,6 @@
 //! The read interface of the replicated state, for services: the store, leases, alarms, members, users and roles.
 //!
-//! Any thread may read. The answers are what this member has applied, which may be behind the leader.
+//! Any thread may read. Reads return what this member has applied, which may be behind the leader.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -187,7 +187,7 @@ impl Reader {
         self.shared.role_state()
     }
 
-    /// The timeline, the hand-over and a standby's hold. It changes just before the role of the same entry.
+    /// The timeline, the switchover and a standby's hold. It changes just before the role of the same entry.
     pub fn lineage(&self) -> Arc<Lineage> {
         self.shared.lineage()
     }

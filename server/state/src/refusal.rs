@@ -211,7 +211,7 @@ pub enum Refusal {
     #[error("this member is not the leader")]
     NotLeader,
     /// A learner does not serve this request.
-    #[error("a learner does not serve this")]
+    #[error("a learner does not serve this request")]
     LearnerUnsupported,
     /// The leader changed while the request was running. A write may or may not be applied.
     #[error("the leader changed")]
@@ -234,12 +234,12 @@ pub enum Refusal {
     Stopped,
 }
 
-/// Why a cluster refuses a step of a hand-over. The texts say what to do.
+/// Why a cluster refuses a step of a switchover. The texts say what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Conflict {
     /// The source has another successor, with these client URLs.
     #[error(
-        "the source has handed over to the cluster at {0}; if that is still a standby, run `keystead standby abort` \
+        "the source has switched over to the cluster at {0}; if that is still a standby, run `keystead standby abort` \
          there, and if it is gone, use `keystead standby promote --force` with a revision bump"
     )]
     HandedOver(std::sync::Arc<str>),
@@ -252,7 +252,9 @@ pub enum Conflict {
     )]
     Aborting,
     /// The standby keeps data that its source lacks.
-    #[error("the standby keeps data that its source lacks; `keystead standby status` tells more")]
+    #[error(
+        "the standby keeps data that its source lacks; `keystead standby status` shows the details"
+    )]
     Held,
     /// The cluster is a primary, or demoted.
     #[error("the cluster is not a standby; a promotion that has finished cannot be aborted")]

@@ -1,4 +1,4 @@
-//! What the state machine answers to a record.
+//! The state machine's response to a record.
 
 use keystead_proto::etcdserverpb::{
     AlarmResponse, AuthenticateResponse, CompactionResponse, DeleteRangeResponse,
@@ -10,7 +10,7 @@ use crate::Refusal;
 /// The outcome of one record.
 pub type Outcome = Result<Reply, Refusal>;
 
-/// The answer to one record. Its header contains only the revision; the server adds the ids and the term.
+/// The response to one record. Its header contains only the revision; the server adds the ids and the term.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// A key was written.

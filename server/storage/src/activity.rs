@@ -27,7 +27,7 @@ impl Activity {
         (count % 2 == 1).then_some(count / 2)
     }
 
-    /// How many operations have ended.
+    /// How many operations have completed.
     pub fn ended(&self) -> u64 {
         self.0.load(Relaxed) / 2
     }

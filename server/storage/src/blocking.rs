@@ -78,7 +78,7 @@ pub enum Worker {
 }
 
 impl Worker {
-    /// Waits until the loop ends, blocking the thread. Returns false if it panicked.
+    /// Waits until the loop exits, blocking the thread. Returns false if it panicked.
     pub async fn join_blocking(self) -> bool {
         match self {
             Self::Thread(thread) => thread.join().is_ok(),

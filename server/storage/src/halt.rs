@@ -1,12 +1,12 @@
-//! Ends the process after a failure that only a restart can repair.
+//! Terminates the process after a failure that only a restart can repair.
 //!
 //! The core thread and the flusher call [`halt`]; the server's binary calls [`abort_on_panic`]. In a simulation one process
-//! contains many members, so `halt` only ends the calling task there.
+//! contains many members, so `halt` only stops the calling task there.
 
 #[cfg(feature = "simulation")]
 pub use in_simulation::take_halts;
 
-/// Ends the process. What is on the disk can only be found out by a restart.
+/// Terminates the process. Only recovery after a restart can determine what is on the disk.
 pub fn halt(reason: &str) -> ! {
     tracing::error!(reason, "this member cannot continue");
     #[cfg(feature = "simulation")]
@@ -36,7 +36,7 @@ mod in_simulation {
         static HALTS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
     }
 
-    /// Returns why members on this thread would have ended their process since the last call, and clears the list.
+    /// Returns why members on this thread would have terminated their process since the last call, and clears the list.
     pub fn take_halts() -> Vec<String> {
         HALTS.take()
     }

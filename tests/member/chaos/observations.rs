@@ -174,15 +174,19 @@ struct LogLine(&'static str, &'static str, Option<&'static str>);
 const KEYSTEAD_LINES: [LogLine; 4] = [
     LogLine(
         "conflicting log entries truncated",
-        "gave up entries that the leader does not have",
+        "truncated log entries that the leader does not have",
         None,
     ),
     LogLine(
         "snapshots installed",
-        "a snapshot is in the store's place",
+        "replaced the store with a snapshot",
         None,
     ),
-    LogLine("snapshots interrupted", "a snapshot was cut", Some("next")),
+    LogLine(
+        "snapshots interrupted",
+        "a snapshot transfer was interrupted",
+        Some("next"),
+    ),
     LogLine(
         "interrupted snapshots resumed",
         "taking a snapshot",

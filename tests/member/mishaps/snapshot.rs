@@ -65,7 +65,12 @@ async fn a_snapshot_resumes_after_each_broken_connection() {
     cluster.ready().await;
     cluster.assert_equal().await;
     let carried = cluster.network().carried_bytes() - before;
-    let cut = logged_numbers(&mut cluster, lagging, "a snapshot was cut", "next");
+    let cut = logged_numbers(
+        &mut cluster,
+        lagging,
+        "a snapshot transfer was interrupted",
+        "next",
+    );
     let received = logged_numbers(&mut cluster, lagging, "taking a snapshot", "from");
     println!("cut at {cut:?}, resumed from {received:?}, {carried} bytes for {STORE_BYTES}");
     assert!(cut.is_sorted() && cut[1] > 0, "{cut:?}");

@@ -49,7 +49,7 @@ async fn leader_is_replaced(disk_name: &str) {
     }
 
     let server = &cluster.members()[sick];
-    logs(server, "the disk is slow or does not answer").await;
+    logs(server, "the disk is slow or unresponsive").await;
     let reason = format!("the {disk_name} has waited");
     for path in ["/readyz", "/health"] {
         let text = page(server, path, "503").await;

@@ -69,7 +69,7 @@ async fn stalled_snapshots_give_their_turns_to_the_next_backup() {
     read_to_end(next.expect("it gets a turn"))
         .await
         .expect("a snapshot");
-    assert!(server.log().contains("whose client does not read"));
+    assert!(server.log().contains("whose client stopped reading"));
 }
 
 #[tokio::test]

@@ -50,7 +50,7 @@ async fn failed_handshakes_are_logged_in_words() {
         // A fatal alert with the number of `internal_error`.
         (
             b"\x15\x03\x03\x00\x02\x02\x50".to_vec(),
-            "the other side ended TLS with an alert: internal error",
+            "the other side closed the TLS connection with an alert: internal error",
         ),
     ] {
         let mut socket = TcpStream::connect(server.address())

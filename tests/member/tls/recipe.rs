@@ -7,7 +7,7 @@ use tokio::process::Command;
 use super::{Secured, TIMEOUT, client};
 
 const PAGE: &str = include_str!("../../../docs/tls.md");
-const WARNING: &str = "the peer port admits what the client port admits";
+const WARNING: &str = "the peer port accepts every client that the client port accepts";
 
 /// A single member whose peer port uses TLS.
 fn member(flags: &[String]) -> Server {

@@ -83,8 +83,10 @@ impl Subscriber for LogCapture {
         event.record(&mut fields);
         let mut counts = COUNTS.get();
         match fields.message.as_str() {
-            "gave up entries that the leader does not have" => counts.tails_truncated += 1,
-            "a snapshot was cut; what came of it is kept" => counts.snapshots_cut += 1,
+            "truncated log entries that the leader does not have" => counts.tails_truncated += 1,
+            "a snapshot transfer was interrupted; keeping the data received so far" => {
+                counts.snapshots_cut += 1
+            }
             "taking a snapshot" => counts.snapshots_resumed += u64::from(fields.from > 0),
             _ => {}
         }

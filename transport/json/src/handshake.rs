@@ -24,7 +24,7 @@ pub fn is_handshake(head: &Parts) -> bool {
     lists(&head.headers, CONNECTION, "upgrade") && lists(&head.headers, UPGRADE, "websocket")
 }
 
-/// Returns the answer that accepts a handshake.
+/// Returns the response that accepts a handshake.
 ///
 /// # Errors
 /// The status with which to refuse an invalid handshake, and the cause.

@@ -1,4 +1,4 @@
-//! The wire form of etcd's JSON gateway: messages as JSON, errors as HTTP answers, and the handshake of a WebSocket.
+//! The wire form of etcd's JSON gateway: messages as JSON, errors as HTTP responses, and the handshake of a WebSocket.
 //! The member serves its own services in this form, and `keystead ui` those of any cluster. This crate does no I/O.
 
 pub mod handshake;

@@ -13,7 +13,7 @@ struct Refusal<'a> {
     message: &'a str,
 }
 
-/// Returns the answer to a call that failed.
+/// Returns the response to a call that failed.
 pub fn refuse(code: Code, message: &str) -> Response<String> {
     let mut answer = answer(code, document(code, message));
     if code == Code::Unauthenticated
@@ -24,7 +24,7 @@ pub fn refuse(code: Code, message: &str) -> Response<String> {
     answer
 }
 
-/// Returns the answer to a streaming call that failed before its first message.
+/// Returns the response to a streaming call that failed before its first message.
 pub fn refuse_stream(code: Code, message: &str) -> Response<String> {
     answer(code, last_line(code, message))
 }

@@ -9,7 +9,7 @@ use serde_json::Serializer;
 
 const WRITING: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
 
-/// Appends the JSON form of a service's answer to `text`.
+/// Appends the JSON form of a service's response to `text`.
 ///
 /// # Errors
 /// The message cannot be decoded.

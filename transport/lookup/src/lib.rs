@@ -37,7 +37,7 @@ pub struct Dns {
 pub struct Addresses {
     /// Those of IPv4 and of IPv6. Empty if the name servers say that the host has none.
     pub all: Vec<IpAddr>,
-    /// When the shortest TTL ends.
+    /// When the shortest TTL expires.
     pub valid_until: Instant,
 }
 

@@ -45,7 +45,7 @@ pub struct ConnectorSettings {
 /// Which servers are trusted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// Servers with a certificate from one of the system's authorities.
+    /// Servers with a certificate from one of the system's CA certificates.
     System,
     /// Servers whose certificate is in this PEM file or was issued by an authority in it.
     File(PathBuf),
@@ -111,7 +111,7 @@ impl Connector {
         Ok(Self(Arc::new(shared)))
     }
 
-    /// The certificates that the next handshake sends or trusts, except for the system's authorities.
+    /// The certificates that the next handshake sends or trusts, except for the system's CA certificates.
     pub fn certificates(&self) -> Vec<Validity> {
         let shared = &self.0;
         let mut all = Vec::new();

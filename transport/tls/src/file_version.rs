@@ -1,4 +1,4 @@
-//! Tells by its metadata whether a file has changed. Each operating system offers other metadata for that.
+//! Detects from its metadata whether a file has changed. The available metadata differs between operating systems.
 
 use std::fs::{self, Metadata};
 use std::path::Path;

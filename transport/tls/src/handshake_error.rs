@@ -14,7 +14,7 @@ const NO_VERSION: &str = "has no TLS version in common with this side";
 #[error("first record does not look like a TLS handshake: the other side speaks plain text")]
 struct PlainText;
 
-/// Whether a handshake failed because the other side answered in plain text.
+/// Whether a handshake failed because the other side responded in plain text.
 pub fn is_plain_text(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.is::<PlainText>())
 }
@@ -31,7 +31,7 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
         Error::InvalidMessage(why) => format!("sent an invalid TLS message: {}", words(why)),
         Error::AlertReceived(alert) => refusal(*alert),
         Error::PeerIncompatible(why) => incompatibility(why),
-        Error::PeerMisbehaved(why) => format!("broke the rules of TLS: {}", words(why)),
+        Error::PeerMisbehaved(why) => format!("violated the TLS protocol: {}", words(why)),
         Error::InappropriateMessage { got_type, .. } => out_of_order(got_type),
         Error::InappropriateHandshakeMessage { got_type, .. } => out_of_order(got_type),
         _ => return error,
@@ -42,7 +42,9 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
 fn refusal(alert: Alert) -> String {
     let what = match alert {
         Alert::CertificateRequired => "requires a certificate",
-        Alert::UnknownCA => "does not trust the authority of this side's certificate",
+        Alert::UnknownCA => {
+            "does not trust the certificate authority (CA) of this side's certificate"
+        }
         Alert::CertificateExpired => "refused this side's certificate as expired or not valid yet",
         Alert::CertificateRevoked => "refused this side's certificate as revoked",
         Alert::AccessDenied => "does not allow the name in this side's certificate",
@@ -54,7 +56,7 @@ fn refusal(alert: Alert) -> String {
             "refused the handshake: it may require a certificate, another type of key or other cipher suites"
         }
         Alert::NoApplicationProtocol => "speaks none of this side's application protocols (ALPN)",
-        other => return format!("ended TLS with an alert: {}", words(&other)),
+        other => return format!("closed the TLS connection with an alert: {}", words(&other)),
     };
     what.to_owned()
 }
@@ -67,7 +69,7 @@ fn incompatibility(why: &Incompatible) -> String {
         | Incompatible::Tls12NotOffered
         | Incompatible::Tls12NotOfferedOrEnabled => NO_VERSION,
         Incompatible::SignatureAlgorithmsExtensionRequired => {
-            "names no signature algorithms, as in TLS versions before 1.2, which are not supported"
+            "lists no signature algorithms, as in TLS versions before 1.2, which are not supported"
         }
         Incompatible::NoCipherSuitesInCommon => {
             "offers no cipher suite that this side allows and that fits its key"
@@ -114,7 +116,7 @@ mod tests {
         for (cause, expected) in [
             (
                 Error::AlertReceived(Alert::InternalError),
-                "ended TLS with an alert: internal error",
+                "closed the TLS connection with an alert: internal error",
             ),
             (
                 InvalidMessage::MissingData("ClientHello").into(),
@@ -122,7 +124,7 @@ mod tests {
             ),
             (
                 PeerMisbehaved::TooManyEmptyFragments.into(),
-                "broke the rules of TLS: too many empty fragments",
+                "violated the TLS protocol: too many empty fragments",
             ),
         ] {
             let explained = explain(io::Error::new(io::ErrorKind::InvalidData, cause));

@@ -1,7 +1,7 @@
 //! TLS for the server's ports, for connections between members and for the client. Only this crate
 //! uses rustls.
 //!
-//! Certificates are judged by the rules of Go's `crypto/x509`, as in etcd; see `x509`.
+//! Certificates are verified by the rules of Go's `crypto/x509`, as in etcd; see `x509`.
 
 #![cfg_attr(
     windows,

@@ -1,4 +1,4 @@
-//! The certificates that are trusted: those of authorities, and those of single servers or clients.
+//! The trusted certificates: those of certificate authorities (CAs), and those of individual servers or clients.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -15,7 +15,7 @@ pub struct Settings {
     pub identity: KeyPair,
     /// The certificate for connections that this member opens. None means `identity`.
     pub dialling_identity: Option<KeyPair>,
-    /// The file with the trusted certificates. None means the system's authorities.
+    /// The file with the trusted certificates. None means the system's CA certificates.
     pub trusted_ca: Option<PathBuf>,
     /// Whether a client must have a certificate. If `trusted_ca` is set, it always must.
     pub requires_certificate: bool,
@@ -92,7 +92,7 @@ impl Settings {
             .any(|root| others.iter().any(|other| covers(root, other))))
     }
 
-    /// Whether clients must have a certificate. As in etcd, they also must if there is a file of authorities.
+    /// Whether clients must have a certificate. As in etcd, they also must if a trusted CA file is set.
     pub fn verifies_clients(&self) -> bool {
         self.requires_certificate || self.trusted_ca.is_some()
     }

@@ -46,7 +46,7 @@ pub(super) async fn find(
 ) -> Result<BTreeMap<String, Vec<String>>, DiscoveryError> {
     let initial_members = timeout(DNS_TIMEOUT, look_up(config, records))
         .await
-        .unwrap_or_else(|_| Err(format!("DNS did not answer within {DNS_TIMEOUT:?}")))
+        .unwrap_or_else(|_| Err(format!("DNS did not respond within {DNS_TIMEOUT:?}")))
         .map_err(DiscoveryError::NotFound)?;
     let mut named: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for InitialMember { name, url } in initial_members {

@@ -35,7 +35,7 @@ pub struct TableEntry {
     pub value: Bytes,
 }
 
-/// A running export. The flusher ends it if it costs too much space: see
+/// A running export. The flusher aborts it if it pins too much disk space: see
 /// [`Flusher::limit_long_reads`](crate::Flusher::limit_long_reads).
 pub struct Export {
     read: LongRead,
@@ -101,7 +101,7 @@ impl Export {
     /// The next rows in revision order: at least one, and as many as `max_bytes` of payload allow. Empty at the end.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] when the export was ended to free space, or the store was replaced: begin again.
+    /// [`ReadError::Compacted`] when the export was aborted to free space, or the store was replaced: begin again.
     /// [`ReadError::Corrupt`] and [`ReadError::Storage`].
     pub fn rows(&mut self, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
         let (mut rows, mut bytes) = (Vec::new(), 0);

@@ -1,4 +1,4 @@
-//! Builds a second store from an export, beside the open one, and replaces the open one by it.
+//! Builds a second store from an export, alongside the open store, and then replaces the open store with it.
 //!
 //! ```text
 //! Flusher::begin_import, Import::rows, Import::finish     on any thread; the old store continues to serve
@@ -47,7 +47,8 @@ impl Flusher {
     }
 
     /// Replaces this store by an imported one: rows, tables and revisions. Entries that were not flushed are dropped.
-    /// The writer must not be used until it has [reloaded](crate::Writer::reload). Returns where the new store ends.
+    /// The writer must not be used until it has [reloaded](crate::Writer::reload). Returns the position of the new
+    /// store.
     ///
     /// # Errors
     /// [`FlushError::Full`] and [`FlushError::Abandoned`]: the old store is still in use. [`FlushError::Storage`].
@@ -123,7 +124,7 @@ impl Import {
         Ok(())
     }
 
-    /// Ends the import: writes the tables and the durable state, syncs everything and builds the index.
+    /// Completes the import: writes the tables and the durable state, syncs everything and builds the index.
     ///
     /// # Errors
     /// [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Abandoned`]. Begin a new import.

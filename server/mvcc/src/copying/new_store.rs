@@ -1,5 +1,5 @@
-//! Creates a store from existing rows, for a member that is restored from a file. [`crate::Import`] does the same beside
-//! an open store.
+//! Creates a store from existing rows, for a member that is restored from a file. [`crate::Import`] does the same
+//! alongside an open store.
 
 use std::fs;
 use std::path::Path;

@@ -6,7 +6,8 @@
 //! included, because older versions of etcd removed it. If no key is live at the hashed revision, all rows that
 //! compaction keeps are included: etcd's rule.
 //!
-//! For a compacted revision the answer is the hash from before that compaction: see [`crate::hashing::compaction_hash`].
+//! For a compacted revision the result is the hash from before that compaction: see
+//! [`crate::hashing::compaction_hash`].
 
 use std::collections::HashSet;
 
@@ -22,7 +23,7 @@ impl Store {
     /// `revision` has left its hash.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] below the compaction revision, or when the hash was ended to free space or because
+    /// [`ReadError::Compacted`] below the compaction revision, or when the hash was aborted to free space or because
     /// the store was replaced. [`ReadError::Future`] above the current revision. [`ReadError::Corrupt`] and
     /// [`ReadError::Storage`].
     pub fn hash_kv(&self, revision: i64) -> Result<HashKv, ReadError> {

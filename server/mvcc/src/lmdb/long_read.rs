@@ -1,8 +1,8 @@
 //! Long reads: the LMDB transactions in which exports and hashes read the whole history.
 //!
 //! A long read delays no flush, compaction or defragmentation, and does not count against the quota. But LMDB cannot
-//! reuse a page that was freed after the oldest transaction began, so the file grows with the writes. The flusher ends
-//! a read that costs too much space, without waiting for its reader.
+//! reuse a page that was freed after the oldest transaction began, so the file grows with the writes. The flusher
+//! aborts a read that pins too much disk space, without waiting for its reader.
 
 use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};

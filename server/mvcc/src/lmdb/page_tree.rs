@@ -1,6 +1,6 @@
 //! Finds the pages of rows in LMDB's file, and asks the system to read them. Used by [`crate::lmdb::read_ahead`].
 //!
-//! LMDB tells where a row is only by touching one page after the other. So this file reads the tree itself, level by
+//! LMDB can locate a row only by accessing one page after another. So this file reads the tree itself, level by
 //! level, and asks for all pages of a level before it waits for the first. It reads the file, not the map, and what it
 //! finds is only advice: if a page is damaged or LMDB's layout changes, reads are slower and stay correct.
 //!

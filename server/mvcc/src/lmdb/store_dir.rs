@@ -1,8 +1,9 @@
-//! The names in a store's directory, and the file `CURRENT`, which names the directory of the store's LMDB environment.
+//! The names in a store's directory, and the file `CURRENT`, which identifies the directory of the store's LMDB
+//! environment.
 //!
-//! `CURRENT` is written under a temporary name, synced and renamed, and the directory is synced. After a crash it names
-//! the old environment or the new one. Other `env-` directories are left over from a crash; the next start removes
-//! them. An environment is never removed while `CURRENT` may name it, now or after a power cut.
+//! `CURRENT` is written under a temporary name, synced and renamed, and the directory is synced. After a crash it
+//! points to the old environment or the new one. Other `env-` directories are left over from a crash; the next start
+//! removes them. An environment is never removed while `CURRENT` may point to it, now or after a power cut.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! The queries of the store, their answers and their errors.
+//! The queries of the store, their results and their errors.
 
 use crate::{DamagedRow, Meta, Row, StorageError};
 
@@ -18,7 +18,7 @@ pub struct Query<'a> {
     pub count_only: bool,
 }
 
-/// The answer to a [`Query`].
+/// The result of a [`Query`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     /// The rows, in key order.

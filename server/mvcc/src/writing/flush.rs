@@ -160,12 +160,12 @@ impl Flusher {
         total.saturating_sub(in_use)
     }
 
-    /// Ends the exports and hashes that cost too much space, and returns their number. `disk_bytes` is the free space
-    /// of the disk. Call it after flushes and compaction steps.
+    /// Aborts the exports and hashes that pin too much disk space, and returns their number. `disk_bytes` is the free
+    /// space of the disk. Call it after flushes and compaction steps.
     ///
-    /// A read is ended once the file has grown under it, and it may be keeping more than its allowance from being
-    /// reused. The allowance is the size of the store, or [`Options::long_read_bytes`](crate::Options) if that is more,
-    /// but at most half of the free space. Files that a defragmentation has replaced may take that half too.
+    /// A read is aborted once the file has grown during the read and the read may be pinning more than its allowance.
+    /// The allowance is the size of the store, or [`Options::long_read_bytes`](crate::Options) if that is more, but at
+    /// most half of the free space. Files that a defragmentation has replaced may take that half too.
     pub fn limit_long_reads(&self, disk_bytes: u64) -> usize {
         let (options, env) = (&self.shared.options, self.env());
         let file_bytes = self.shared.total_bytes.load(Ordering::Relaxed);

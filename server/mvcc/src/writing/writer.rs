@@ -168,7 +168,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Ends the entry at `position` of the log: publishes its revisions to readers and queues it for the flusher.
+    /// Completes the entry at `position` of the log: publishes its revisions to readers and queues it for the flusher.
     ///
     /// `applied` is stored with the entry. [`Store::open`](crate::Store::open) returns it if this was the last flushed
     /// entry.
@@ -329,7 +329,7 @@ impl Txn<'_> {
         self.sub > 0
     }
 
-    /// Ends the record and returns the store's revision after it.
+    /// Completes the record and returns the store's revision after it.
     pub fn commit(self) -> i64 {
         self.latest()
     }

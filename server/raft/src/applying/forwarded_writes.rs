@@ -1,11 +1,11 @@
-//! Writes that clients sent to this member while another member leads. They are forwarded to the leader's log, and answered
-//! when this member applies them.
+//! Writes that clients sent to this member while another member is the leader. They are forwarded to the leader's log,
+//! and the client gets its response when this member applies them.
 //!
 //! Every forwarded batch has a number that is stored with it in the log. This member recognises its batch by that number
-//! when it applies the entry, even if the leader fails before it answers. The results are the same on every member.
+//! when it applies the entry, even if the leader fails before it responds. The results are the same on every member.
 //!
-//! A leader accepts a batch only in the term for which it was sent. Once an entry of a later term is applied here, an
-//! unanswered batch of an earlier term can no longer be committed.
+//! A leader accepts a batch only in the term for which it was sent. Once an entry of a later term is applied here, a
+//! pending batch of an earlier term can no longer be committed.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::RandomState;

@@ -3,7 +3,7 @@
 //!
 //! It runs on the core thread, but entries that are long or may read from the disk are applied on a blocking thread. It never
 //! waits for a write: the flusher makes the applied state durable later. An entry that cannot be decoded or applied is
-//! returned to openraft as an error, which ends the member.
+//! returned to openraft as an error, which stops the member.
 
 use std::io;
 use std::sync::Arc;
@@ -232,7 +232,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
         };
         let promised = AppliedState::new(meta.last_log_id, meta.last_membership.clone());
         if applied_state != promised && !failpoint!(TakeAnySnapshot) {
-            let mismatch = format!("a snapshot of {applied_state:?} came as one of {promised:?}");
+            let mismatch = format!(
+                "the snapshot is at {applied_state:?}, but its metadata specifies {promised:?}"
+            );
             return Err(io::Error::new(io::ErrorKind::InvalidData, mismatch));
         }
         let _installing = InProgress::begin(&self.context.member_state.metrics.installing);
@@ -247,7 +249,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let (member_state, position) = (&self.context.member_state, position_after(last.index));
             member_state.tails.installed(position, self.store.current());
             member_state.set_applied(last);
-            tracing::info!(position, "a snapshot is in the store's place");
+            tracing::info!(position, "replaced the store with a snapshot");
         }
         self.applied_state = applied_state;
         self.context.observer.restored(&self.context.reader);

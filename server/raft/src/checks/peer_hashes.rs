@@ -1,6 +1,7 @@
 //! Asks other members for the hash of their history up to a revision.
 //! Each request has its own connection: the other member reads all its rows for it, and a heartbeat must not wait that long.
-//! The caller need not take part in consensus, so a member can compare hashes before it starts. `serving/hash.rs` answers.
+//! The caller need not take part in consensus, so a member can compare hashes before it starts. `serving/hash.rs`
+//! handles the requests.
 
 use std::io;
 use std::time::Duration;
@@ -25,7 +26,7 @@ use crate::peers::socket::Socket;
 pub struct PeerHash {
     /// The hash, and the revisions that it covers.
     pub hash: HashKv,
-    /// The member's current revision when it answered.
+    /// The member's current revision when it responded.
     pub current_revision: i64,
 }
 
@@ -55,7 +56,7 @@ impl From<io::Error> for HashError {
     }
 }
 
-/// One member's answer to a request for its hash.
+/// One member's response to a request for its hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HashAnswer {
     /// The member's id.

@@ -64,8 +64,9 @@ pub(crate) struct Inner {
 }
 
 impl Consensus {
-    /// Proposes records, each with a token that the sink chooses. Never blocks. Each token is answered once, with the result
-    /// or a refusal. After [`Refusal::NotUnderstood`] and [`Refusal::NoLeader`], the record was not proposed. After
+    /// Proposes records, each with a token that the sink chooses. Never blocks. Each token gets exactly one response:
+    /// the result or a refusal. After [`Refusal::NotUnderstood`] and [`Refusal::NoLeader`], the record was not
+    /// proposed. After
     /// [`Refusal::Timeout`], [`Refusal::LeaderLost`], [`Refusal::ConnectionLost`], [`Refusal::LeaderChanged`] and
     /// [`Refusal::Stopped`], it may have been applied or may still be.
     pub fn propose(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>) {
@@ -168,8 +169,8 @@ impl Consensus {
         self.0.member_state.is_learner()
     }
 
-    /// Transfers the leadership to `target` once that member is up to date and answers. Returns when it leads. Writes during
-    /// the transfer are refused with [`Refusal::NoLeader`] or forwarded.
+    /// Transfers the leadership to `target` once that member is up to date and responsive. Returns when it is the
+    /// leader. Writes during the transfer are refused with [`Refusal::NoLeader`] or forwarded.
     ///
     /// # Errors
     /// [`Refusal::NotLeader`], [`Refusal::BadTransferee`]: no transfer was started. [`Refusal::TransferTimeout`]: the target
@@ -234,7 +235,7 @@ impl Consensus {
     /// Sends a request to the leader's observer ([`Observer::answer_request`]) and waits up to `patience` for the response.
     ///
     /// # Errors
-    /// [`Refusal::NoLeader`]: no other member leads, or the leader did not answer. It may have received the request.
+    /// [`Refusal::NoLeader`]: no other member leads, or the leader did not respond. It may have received the request.
     pub async fn ask_leader(&self, request: Bytes, patience: Duration) -> Result<Bytes, Refusal> {
         let leader = self.0.raft.metrics().borrow_watched().current_leader;
         let leader = leader.filter(|leader| *leader != self.0.identity.member_id);
@@ -276,7 +277,7 @@ impl Consensus {
     /// Checks that this member can sync a write. An idle log is synced for this, at most twice a second.
     ///
     /// # Errors
-    /// A disk does not answer, or is much slower than those of a majority. It may take seconds to find that out.
+    /// A disk is unresponsive, or is much slower than those of a majority. It may take seconds to find that out.
     pub async fn check_disks(&self) -> Result<(), DiskTrouble> {
         self.0.disks.check().await
     }
@@ -330,8 +331,8 @@ impl Consensus {
         }
     }
 
-    /// Stops the member: answers open proposals, flushes the store and writes a checkpoint of the index. Later proposals are
-    /// refused. Further calls return at once.
+    /// Stops the member: responds to pending proposals, flushes the store and writes a checkpoint of the index. Later
+    /// proposals are refused. Further calls return at once.
     pub async fn shutdown(&self) {
         let Some((stop, core)) = self.0.core.lock().take() else {
             return;
@@ -339,7 +340,7 @@ impl Consensus {
         // The core may have ended already.
         stop.send(Stop::Cleanly).ok();
         if !core.join_async().await {
-            tracing::warn!("the core thread ended by a panic");
+            tracing::warn!("the core thread panicked");
         }
     }
 }
@@ -352,7 +353,7 @@ impl Drop for Inner {
         stop.send(Stop::AsItStands).ok();
         // An observer on the core thread may hold the last handle. The core then ends after this returns.
         if !core.join() {
-            tracing::warn!("the core thread ended by a panic");
+            tracing::warn!("the core thread panicked");
         }
     }
 }

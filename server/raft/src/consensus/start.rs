@@ -31,9 +31,9 @@ impl Consensus {
     /// Starts the member on its data directory, and blocks until it is ready: every entry that is known to be committed was
     /// applied and, if the member is the only voter, it leads.
     ///
-    /// A new directory starts a cluster of the configured founders, which works as soon as a majority of them has started.
-    /// Without founders, the member waits for the cluster that has added it. Other members connect to `listeners`.
-    /// `observer` may be called before this returns.
+    /// A new directory bootstraps a cluster of the initial members (`founders`), which works as soon as a majority of
+    /// them has started. Without initial members, the member waits for the cluster that has added it. Other members
+    /// connect to `listeners`. `observer` may be called before this returns.
     ///
     /// # Errors
     /// See [`StartError`]. No thread is left running.

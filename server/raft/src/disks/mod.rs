@@ -1,5 +1,5 @@
-//! Whether this member's disks answer, and how fast. A task on the core thread samples the threads that use them, and warns while
-//! a disk is slow.
+//! Monitors the responsiveness and latency of this member's disks. A task on the core thread samples the threads that
+//! use them, and warns while a disk is slow.
 //!
 //! A disk is in *trouble* if it is stalled, or if it is slow while those of a majority are fast (`leading/slow_disk.rs`). A member
 //! with such a disk is not ready. Disks that are all equally slow still serve, so they only cause warnings.
@@ -56,7 +56,7 @@ impl Disk {
     }
 }
 
-/// A disk that does not answer, or is much slower than those of the other members.
+/// A disk that is unresponsive, or is much slower than those of the other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskTrouble {
     /// The disk.
@@ -215,10 +215,10 @@ fn warn(disk: Disk, speed: Speed, warned: &mut Option<Instant>) {
     let (disk, waited) = (disk.name(), speed.longest);
     if !speed.is_slow {
         if warned.take().is_some() {
-            tracing::info!(disk, ?waited, "the disk answers again");
+            tracing::info!(disk, ?waited, "the disk is responding again");
         }
     } else if warned.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
         *warned = Some(Instant::now());
-        tracing::warn!(disk, ?waited, "the disk is slow or does not answer");
+        tracing::warn!(disk, ?waited, "the disk is slow or unresponsive");
     }
 }

@@ -1,7 +1,7 @@
-//! Elects a new leader without the election timeout, once a majority has seen the leader's process end.
+//! Elects a new leader without the election timeout, once a majority has seen the leader's process exit.
 //!
 //! 1. A voter has seen that if the leader has closed all its connections and its peer URLs refuse new ones. Silence never counts.
-//! 2. It reports the loss, with the end of its log, in its answers to pings. It stops when the leader connects again.
+//! 2. It reports the loss, with the end of its log, in its ping responses. It stops when the leader connects again.
 //! 3. It pings the other voters. If those that report the same loss are a quorum, the one with the longest log campaigns. They
 //!    all compare the same reports, so the vote is not split.
 //!

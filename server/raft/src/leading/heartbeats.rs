@@ -1,7 +1,7 @@
-//! Sends heartbeats every `--heartbeat-interval` while this member leads.
+//! Sends heartbeats every `--heartbeat-interval` while this member is the leader.
 //!
-//! openraft sends heartbeats too, but its interval is also the time limit for their answers. Between distant members, the limit
-//! must be several times the interval.
+//! openraft sends heartbeats too, but its interval is also the timeout for their responses. Between distant members,
+//! the timeout must be several times the interval.
 
 use std::time::Duration;
 

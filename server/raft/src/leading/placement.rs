@@ -49,7 +49,7 @@ impl LeaderPlacement {
                 let to = format!("{better:016x}");
                 tracing::warn!(
                     to,
-                    "another member reaches members that this leader does not"
+                    "another member can reach members that this leader cannot reach"
                 );
                 if let Err(reason) = self.transfer.to(better).await {
                     tracing::warn!(to, %reason, "could not transfer the leadership");

@@ -1,4 +1,5 @@
-//! Compares a slow disk with those of the other voters. If a majority is fast, the disk is in trouble, and a leader hands over.
+//! Compares a slow disk with those of the other voters. If a majority is fast, the disk is in trouble, and a leader
+//! transfers its leadership.
 //!
 //! Heartbeats do not wait for the disk, so no follower would start an election. That is right if all disks are slow: another
 //! leader would be no better, and its election would have to wait for the same disks.
@@ -107,7 +108,7 @@ impl DiskComparison {
         tracing::warn!(
             disk = disk.name(),
             to = format!("{successor:016x}"),
-            "handing over the leadership, because the other members' disks are faster"
+            "transferring the leadership, because the other members' disks are faster"
         );
         // This member sees the end of the transfer only when its own vote is saved. If it still leads, the next round tries again.
         if let Err(reason) = self.transfer.briefly_to(successor).await {

@@ -1,4 +1,4 @@
-//! Ends the term of a leader that has lost its quorum, as etcd's CheckQuorum does.
+//! Makes a leader step down after quorum loss, as etcd's CheckQuorum does.
 //!
 //! openraft's leader would keep its role for ever. Its heartbeats would keep the members that it still reaches from voting, and
 //! leases would expire while no client can renew them.

@@ -1,5 +1,5 @@
-//! What the readers of the applied log share with the member. The state machine says how far they may read, and they
-//! tell the flusher which entries they still need.
+//! State that is shared between the member and the readers of the applied log. The state machine publishes how far they
+//! may read, and they report to the flusher which entries they still need.
 
 use keystead_storage::Position;
 use parking_lot::Mutex;

@@ -2,7 +2,7 @@
 //! cluster was created, the membership changes in no other way.
 //!
 //! A membership is in force as soon as its entry is in the log. If the change adds a voter that is not running yet, the
-//! entry may not be committed until it runs. The request is therefore answered as soon as a quorum of the previous voters
+//! entry may not be committed until it runs. The request therefore succeeds as soon as a quorum of the previous voters
 //! has the entry on disk. That is safe: the next leader needs the vote of one of them, by the old membership and by the new
 //! one, so it has the entry.
 

@@ -2,7 +2,7 @@
 //! broke.
 //!
 //! Any thread may queue requests on a [`PeerConnection`]. One task on the core thread writes all queued requests together
-//! and passes the answers on. No request is sent twice: if the connection breaks, its open requests fail with
+//! and delivers the responses. No request is sent twice: if the connection breaks, its open requests fail with
 //! [`ConnectionError::Lost`].
 
 use std::collections::HashMap;
@@ -138,7 +138,7 @@ impl PeerConnection {
     fn queue(&self, command: Command) -> Result<(), ConnectionError> {
         let refused = |error| {
             ConnectionError::NotSent(match error {
-                mpsc::error::TrySendError::Full(_) => "too much waits for the connection".into(),
+                mpsc::error::TrySendError::Full(_) => "the connection's send queue is full".into(),
                 mpsc::error::TrySendError::Closed(_) => "the member is stopping".into(),
             })
         };
@@ -418,7 +418,7 @@ impl Exchange {
         let Some(what) = what else {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "an empty answer",
+                "the response is empty",
             ));
         };
         match (self.waiters.get(&id), what) {
@@ -462,5 +462,5 @@ impl Exchange {
 }
 
 fn silent_peer() -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, "the peer does not answer")
+    io::Error::new(io::ErrorKind::TimedOut, "the peer does not respond")
 }

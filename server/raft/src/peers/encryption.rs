@@ -1,4 +1,4 @@
-//! TLS between members, with the crate `keystead-tls`. The other files in this folder only see a [`Socket`].
+//! TLS between members, with the crate `keystead-tls`. The other files in this directory only see a [`Socket`].
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(crate) async fn connect(
     let Some(tls) = tls else {
         return Err(io::Error::new(
             io::ErrorKind::Unsupported,
-            "there is no certificate for connections to members: give --peer-cert-file and --peer-key-file",
+            "there is no certificate for connections to members: specify --peer-cert-file and --peer-key-file",
         ));
     };
     let stream = tls.connector.connect(host, socket).await?;

@@ -6,8 +6,8 @@
 //! body    one message of peer.proto
 //! ```
 //!
-//! TCP's own checksum has only 16 bits and ends at each proxy, and the messages become replicated state. So every frame has
-//! a checksum. A frame that fails it ends the connection, and openraft sends the entries again.
+//! TCP's own checksum has only 16 bits and is not preserved across proxies, and the messages become replicated state.
+//! So every frame has a checksum. A checksum mismatch closes the connection, and openraft sends the entries again.
 
 use std::io;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Counts the connections on which other members send their calls and their log to this one. When a member's process ends, its
-//! system closes them all.
+//! Counts the connections on which other members send their calls and their log to this one. When a member's process
+//! exits, its operating system closes them all.
 
 use std::collections::BTreeMap;
 

@@ -46,15 +46,16 @@ pub struct Roster {
     pub cluster_id: u64,
     /// The format that the cluster uses.
     pub format: Format,
-    /// The members, sorted by id. Empty if the member that answered has no log entry yet.
+    /// The members, sorted by id. Empty if the member that responded has no log entry yet.
     pub members: Vec<Member>,
 }
 
-/// Asks all `peer_urls` at once and returns the first answer that `fits`. If none fits within `patience`, returns the first
-/// answer that names a member: a member that is behind may know fewer members than others. Blocks for at most `patience`.
+/// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits within `patience`, returns the
+/// first response that lists a member: a member that is behind may know fewer members than others. Blocks for at most
+/// `patience`.
 ///
 /// # Errors
-/// There was no such answer: see [`NoRoster`].
+/// There was no such response: see [`NoRoster`].
 pub fn ask_for_members(
     peer_urls: &[String],
     tls: Option<&PeerTls>,

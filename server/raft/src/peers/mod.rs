@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A member dials every other member for calls (votes, heartbeats, pings, forwarded requests). While it leads, it also dials them
-//! for the log, so that a heartbeat never waits behind a megabyte of entries. Answers return on the connection of the
+//! for the log, so that a heartbeat never waits behind a megabyte of entries. Responses return on the connection of the
 //! request. A member that cannot be dialled is asked to dial back (`dial_back.rs`).
 //! All connections are tasks on the core thread, so a message reaches openraft, and leaves it, without waking another
 //! thread. For a single write those wake-ups were most of a cluster's cost.

@@ -3,10 +3,12 @@
 //! Raft is safe only if no member forgets a vote or an entry that it has acknowledged. The member itself cannot see that it has, so
 //! the others are its witnesses:
 //!
-//! - Each member tells the others what it has on disk. They remember the most, and repeat it in every handshake.
-//! - A heartbeat names the last entry that the follower has acknowledged to this leader, also in earlier releases.
+//! - Each member reports what it has on disk. The others remember the highest position, and repeat it in every
+//!   handshake.
+//! - A heartbeat identifies the last entry that the follower has acknowledged to this leader, also in earlier releases.
 //!
-//! Both name only what was synced and is never truncated, so no crash and no late message can accuse a healthy member.
+//! Both refer only to what was synced and is never truncated, so no crash and no late message can wrongly stop a
+//! healthy member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

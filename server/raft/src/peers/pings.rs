@@ -1,8 +1,8 @@
 //! Keeps a connection to every other member, whether this member leads or not. So a new leader knows at once since when each
-//! member has been connected. The answers tell what each member has on disk (`older_copy.rs`).
+//! member has been connected. The ping responses report what each member has on disk (`older_copy.rs`).
 //!
-//! A removed member also learns of its removal here: the others may have committed it without telling this member, and refuse
-//! its connections with the reason.
+//! A removed member also learns of its removal here: the others may have committed it without notifying this member,
+//! and refuse its connections with the reason.
 
 use std::time::Duration;
 

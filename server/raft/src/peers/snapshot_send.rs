@@ -43,9 +43,9 @@ pub(super) enum SendError {
     Read(#[from] ReadError),
     #[error("the receiver refused the snapshot: {0}")]
     Refused(String),
-    #[error("the receiver does not answer")]
+    #[error("the receiver does not respond")]
     Timeout,
-    #[error("the receiver's answer is not valid")]
+    #[error("the receiver's response is not valid")]
     InvalidAnswer,
     #[error("the member is stopping")]
     Stopped,

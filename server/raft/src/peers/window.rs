@@ -1,5 +1,5 @@
-//! The appends that were sent to one follower and not answered yet, and which log id an answer acknowledges. A plain value
-//! without I/O.
+//! The appends that were sent to one follower and are still in flight, and the log id that each response acknowledges.
+//! A plain value without I/O.
 
 use std::collections::VecDeque;
 

@@ -364,7 +364,7 @@ impl Proposer {
         let write = self.raft.write(proposal).with_leader(term);
         // An error means that the core has ended. It dropped the callback, which answered the waiters.
         if let Err(ended) = write.responder(callback).await {
-            tracing::debug!(%ended, "could not propose an entry: the core has ended");
+            tracing::debug!(%ended, "could not propose an entry: the Raft core has stopped");
         }
     }
 

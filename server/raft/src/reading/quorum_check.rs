@@ -1,7 +1,7 @@
-//! Proves that this member still leads, by asking other members for their vote.
+//! Proves that this member is still the leader, by asking other members for their vote.
 //!
 //! A member that confirms the leader's vote has voted for no later leader. If a quorum confirms, no later leader was elected
-//! before the answers. openraft's own check sends heartbeats to all members, which costs several times as much.
+//! before they responded. openraft's own check sends heartbeats to all members, which costs several times as much.
 
 use std::collections::BTreeSet;
 

@@ -1,10 +1,10 @@
-//! Linearizable reads in a cluster with more than one voter. Reads are answered in rounds: one round answers all reads that
-//! arrived before it began, and later reads wait for the next round.
+//! Linearizable reads in a cluster with more than one voter. Reads are served in rounds: one round serves all reads
+//! that arrived before it began, and later reads wait for the next round.
 //!
-//! In a round, the leader asks just enough members for a quorum whether their vote is still for it. If one does not answer
-//! in time, openraft sends heartbeats to all members instead. A follower asks the leader for the position that it must have
-//! applied, and this question also confirms the follower's vote. So with three members, no other member is asked. Without a
-//! leader, all reads wait.
+//! In a round, the leader asks just enough members for a quorum whether their vote is still for it. If one does not
+//! respond in time, openraft sends heartbeats to all members instead. A follower asks the leader for the position that
+//! it must have applied, and this question also confirms the follower's vote. So with three members, no other member is
+//! asked. Without a leader, all reads wait.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

@@ -1,5 +1,5 @@
-//! Writes answers to a connection. All answers that are ready leave in one write, and an answer that is not urgent leaves
-//! with the next one.
+//! Writes responses to a connection. All responses that are ready are sent in one write. A response that is not urgent
+//! is sent with the next one.
 
 use std::io;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Answers the calls of another member: votes, heartbeats, reads, forwarded writes and requests to the leader.
+//! Handles calls from another member: votes, heartbeats, reads, forwarded writes and requests to the leader.
 
 use std::io;
 use std::pin::pin;
@@ -192,7 +192,7 @@ impl PeerServer {
             Ok(Some(position)) => Ok(answer::What::ReadIndex(position)),
             Ok(None) => Err((
                 Reason::NotLeader,
-                "no quorum confirms that this member leads".into(),
+                "no quorum confirms that this member is the leader".into(),
             )),
             Err(refusal) => Err((Reason::TooMany, refusal.to_string())),
         }
@@ -205,7 +205,7 @@ impl PeerServer {
             true => Ok(answer::What::Backed(Nothing {})),
             false => Err((
                 Reason::NotLeader,
-                "this member's vote is for another".into(),
+                "this member has voted for another member".into(),
             )),
         }
     }

@@ -1,4 +1,4 @@
-//! Answers other members that ask for the hash of this member's history.
+//! Handles requests from other members for the hash of this member's history.
 
 use std::io;
 

@@ -1,5 +1,5 @@
-//! Receives the leader's log. Entries go to openraft in order and are acknowledged once they are on disk; one answer covers all
-//! entries that are ready.
+//! Receives the leader's log. Entries go to openraft in order and are acknowledged once they are on disk; one response
+//! covers all entries that are ready.
 
 use std::io;
 use std::pin::pin;

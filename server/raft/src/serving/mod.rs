@@ -162,10 +162,10 @@ fn serve(
         let serving = async { connection(server, &permit, opening.await?).await };
         let ended = tokio::select! {
             ended = serving => ended,
-            () = permit.displaced() => Err(io::Error::other("a newer connection took its place")),
+            () = permit.displaced() => Err(io::Error::other("a newer connection replaced it")),
         };
         if let Err(error) = ended {
-            tracing::debug!(%error, "a connection from a peer ended");
+            tracing::debug!(%error, "a connection from a peer was closed");
         }
     }
 }
@@ -184,8 +184,8 @@ async fn connection(
     if hello.is_err() && is_from_etcd(frames.unread()) {
         server.etcd_warning.call_once(|| {
             tracing::warn!(
-                "an etcd member connects to the peer port, but Keystead and etcd cannot be members of one cluster: move \
-                 all members at once, with `keystead snapshot save` and `keystead snapshot restore`"
+                "an etcd member connects to the peer port, but Keystead and etcd cannot be members of one cluster: \
+                 migrate all members at once, with `keystead snapshot save` and `keystead snapshot restore`"
             );
         });
     }

@@ -125,7 +125,10 @@ async fn install(
             Ok(what) => what,
             Err(error) => {
                 let next = partial.next.main;
-                tracing::warn!(next, "a snapshot was cut; what came of it is kept");
+                tracing::warn!(
+                    next,
+                    "a snapshot transfer was interrupted; keeping the data received so far"
+                );
                 *slot = Some(partial);
                 return Err(error);
             }

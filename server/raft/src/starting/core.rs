@@ -1,7 +1,7 @@
 //! The core thread. It runs openraft, the state machine, the proposer, reads and the connections to other members on one
 //! single-threaded runtime. Work that waits for a disk runs on other threads.
 //!
-//! If openraft's core ends unexpectedly, the log or the state has failed, and the process exits.
+//! If openraft's core stops unexpectedly, the log or the state has failed, and the process exits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -233,7 +233,7 @@ impl Core {
         watching.abort();
         self.queue.close();
         if how == Stop::Cleanly && tokio::time::timeout(DRAIN, proposer).await.is_err() {
-            tracing::warn!("stopping although some proposals are not answered");
+            tracing::warn!("stopping although some proposals are still pending");
         }
         if raft.shutdown().await.is_err() {
             tracing::warn!("the raft core panicked");

@@ -1,8 +1,8 @@
 //! `--force-new-cluster`: continues with one member and its data after the others are lost for good.
 //!
 //! Before anything reads the log, it gets one more entry, whose membership contains only this member. All earlier entries
-//! are kept, committed or not, because a client may have been told of them. The other members do not have this entry and
-//! would continue as the old cluster, so they must never be started again.
+//! are kept, committed or not, because they may have been acknowledged to a client. The other members do not have this
+//! entry and would continue as the old cluster, so they must never be started again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

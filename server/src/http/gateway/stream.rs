@@ -1,5 +1,5 @@
-//! Runs one gRPC call for an HTTP client. Requests are sent while answers arrive. In a streamed
-//! answer, each message becomes one line of JSON.
+//! Runs one gRPC call for an HTTP client. Requests are sent while responses arrive. In a streamed response, each
+//! message becomes one line of JSON.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -117,7 +117,7 @@ impl Exchange {
         let answer = self.next().await?;
         // Read on until the call's status, which follows the message.
         while self.next().await?.is_some() {}
-        answer.ok_or_else(|| GrpcStatus::new(Code::Internal, "the service gave no answer"))
+        answer.ok_or_else(|| GrpcStatus::new(Code::Internal, "the service returned no response"))
     }
 }
 

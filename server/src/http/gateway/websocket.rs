@@ -1,4 +1,4 @@
-//! Answers the handshake of a WebSocket, and turns it into a POST request whose body is the
+//! Accepts a WebSocket handshake, and turns it into a POST request whose body is the
 //! client's messages.
 
 use futures::future::LocalBoxFuture;

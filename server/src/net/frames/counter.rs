@@ -1,5 +1,5 @@
 //! Counts the HTTP/2 frames that the limit on pings depends on, and finds the requests that h2 has
-//! refused. h2 reports neither the pings that it answers nor the frames that it writes, so they are
+//! refused. h2 reports neither the pings that it acknowledges nor the frames that it writes, so they are
 //! found in the bytes of the connection.
 
 use h2::Reason;

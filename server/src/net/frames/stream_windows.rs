@@ -1,8 +1,9 @@
 //! Gives each stream a small flow-control window at first, and the full one when the member has memory for its message.
 //!
-//! What a client may send, the member must hold. But h2 gives all streams the same window. So h2 is set up with the full
-//! window, the client is told a small one, and the difference follows for each stream in a WINDOW_UPDATE frame that h2 does
-//! not know of. From then on both agree. A client that ignores the small window is still held to that of its connection.
+//! The member must be able to buffer whatever a client is allowed to send. But h2 gives all streams the same window. So
+//! h2 is set up with the full window, a small one is advertised to the client, and the difference follows for each
+//! stream in a WINDOW_UPDATE frame that h2 does not know of. From then on both agree. A client that ignores the small
+//! window is still held to that of its connection.
 
 use std::cell::RefCell;
 use std::task::{Context, Waker};

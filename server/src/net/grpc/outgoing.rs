@@ -39,7 +39,7 @@ pub struct Outgoing {
 /// The client has cancelled the call or lost its connection. Nothing that is sent afterwards
 /// arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the client has gone")]
+#[error("the client has disconnected")]
 pub struct Closed;
 
 impl Outgoing {

@@ -1,4 +1,4 @@
-//! The calls that tell and change the cluster's role. Any member serves them.
+//! The calls that report and change the cluster's role. Any member serves them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +83,7 @@ impl Replication {
         let Some(promotion) = request.promotion.filter(|it| it.id != 0) else {
             return Err(GrpcStatus::new(
                 Code::InvalidArgument,
-                "the request names no promotion",
+                "the request does not specify a promotion",
             ));
         };
         // The replicated state takes a standby that awaits its first data for a primary.
@@ -116,7 +116,7 @@ impl Replication {
         spawn_local(async move {
             let promoted = promotion::promote(&member, role, request).await;
             if let Err(Err(status)) = answer.send(promoted) {
-                tracing::warn!(reason = %status.message, "a promotion failed after its client had left");
+                tracing::warn!(reason = %status.message, "a promotion failed after its client had disconnected");
             }
         });
         answered.await.map_err(|_| Refusal::Stopped)?

@@ -11,12 +11,12 @@ use crate::member::local_member::LocalMember;
 use crate::standby::cluster_role::client_urls;
 use crate::standby::replicator::{HandedOver, Replicator};
 
-const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are two primaries now; stop it, or use \
-                           `keystead standby demote` there";
-const SOURCE_MAY_RUN: &str =
-    "if the other cluster runs or returns, there are two primaries; keep clients away from it";
+const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are two primaries now (split brain); \
+                           stop it, or use `keystead standby demote` there";
+const SOURCE_MAY_RUN: &str = "if the other cluster is running or comes back, there are two primaries (split \
+                              brain); keep clients away from it";
 const OVERTAKEN: &str = "another command has promoted the cluster meanwhile; if it used --force, the source's last \
-                         writes may be lost, and there may be two primaries";
+                         writes may be lost, and there may be two primaries (split brain)";
 const OLDER_MEMBERS: &str = "a member runs an older release, so the leases from before the promotion can still be renewed; \
                              revoke them";
 
@@ -131,7 +131,8 @@ fn two_primaries(member: &LocalMember) -> String {
     let standing = member.standing();
     if let Some(urls) = standing.report.other_successor {
         return format!(
-            "the source has handed over to the cluster at {urls}; if that still runs, there are two primaries now"
+            "the source has switched over to the cluster at {urls}; if that cluster is still running, there are two \
+             primaries now (split brain)"
         );
     }
     // A promotion may have stopped the source since it last answered.
@@ -158,7 +159,8 @@ pub(super) async fn abort(member: &LocalMember, role: Role) -> Result<AbortRespo
         warnings = released.map_err(|cause| match member.role() {
             Role::Primary => refused(cause),
             _ => refused(format!(
-                "the promotion never finishes, but the source may still be stopped; repeat the command. The cause: {cause}"
+                "the promotion can no longer finish, but the source may still be stopped; repeat the command. The \
+                 cause: {cause}"
             )),
         })?;
         member.step(Step::ForgetPromotion(promotion.id)).await?;

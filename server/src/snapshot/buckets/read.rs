@@ -79,7 +79,8 @@ impl Buckets {
         self.names().any(|name| name == bucket::STAMPS)
     }
 
-    /// Like [`rows`](Self::rows), with the stamp of each row. Another thread walks the stamps beside the rows.
+    /// Like [`rows`](Self::rows), with the stamp of each row. Another thread reads the stamps concurrently with the
+    /// rows.
     ///
     /// # Errors
     /// Those of [`rows`](Self::rows).

@@ -2,8 +2,8 @@
 //!
 //! Log entries come in order, each with any number of records. A record is one request and has one outcome; a refused
 //! record changes nothing. The changes of an entry become visible to readers together, and durable together. The result
-//! must not depend on a clock, random numbers, the order of a hash map or the free space of this member. Only an
-//! answer may differ between members: one that exceeds the member's memory is dropped after its record has run.
+//! must not depend on a clock, random numbers, the order of a hash map or the free space of this member. Only a
+//! response may differ between members: one that exceeds the member's memory is dropped after its record has run.
 
 mod standby;
 

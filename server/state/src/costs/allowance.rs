@@ -1,4 +1,4 @@
-//! Limits the memory of an answer while it is read.
+//! Limits the memory of a response while it is read.
 //!
 //! An allowance decides only what the caller gets to see. It never changes what a request does to the state, so members
 //! with different allowances stay equal.
@@ -8,7 +8,8 @@ use crate::Refusal;
 /// What a row of an answer takes in memory beside its payload.
 pub(crate) const ROW_BYTES: usize = 80;
 
-/// The bytes that the rows of one answer may take. A read that exceeds them drops its rows, and only measures the rest.
+/// The bytes that the rows of one response may take. A read that exceeds them drops its rows, and only measures the
+/// rest.
 #[derive(Clone, Copy, Debug)]
 pub struct Allowance {
     limit_bytes: usize,
@@ -34,12 +35,12 @@ impl Allowance {
         }
     }
 
-    /// What the answer takes. If the limit is exceeded, it takes at least this.
+    /// The size of the response. If the limit is exceeded, it takes at least this.
     pub fn needed_bytes(&self) -> usize {
         self.needed_bytes
     }
 
-    /// Whether the answer is incomplete, and must not be sent.
+    /// Whether the response is incomplete, and must not be sent.
     pub fn is_exceeded(&self) -> bool {
         self.needed_bytes > self.limit_bytes
     }

@@ -20,7 +20,7 @@ pub const LEASE_COST: u64 = 64;
 pub struct Limits {
     /// etcd's `quota-backend-bytes`: 0 for [`DEFAULT_BYTES`], below 0 for no limit.
     pub quota_bytes: i64,
-    /// The memory for the answers of one log entry; `None` for no limit. It may differ between members.
+    /// The memory for the responses of one log entry; `None` for no limit. It may differ between members.
     pub answer_bytes: Option<usize>,
 }
 

@@ -1,5 +1,5 @@
-//! Finds the size of a write's answer before the write is proposed, so that it can wait for memory, or be refused while it
-//! has changed nothing.
+//! Finds the size of a write's response before the write is proposed, so that it can wait for memory, or be refused
+//! while it has changed nothing.
 //!
 //! The result is an estimate: the state may change before the write is applied, and the write's own changes are ignored.
 
@@ -16,12 +16,12 @@ use crate::{Allowance, Refusal};
 /// A write whose answer has at most this many rows is not worth a second read.
 const FEW_ROWS: u64 = 8;
 
-/// Whether the answer to a transaction may have more than a few rows. It looks only at the request.
+/// Whether the response to a transaction may have more than a few rows. It looks only at the request.
 pub fn is_needed(request: &TxnRequest) -> bool {
     most_rows(request) > FEW_ROWS
 }
 
-/// Reads what the answer to a transaction would contain now, and counts it in `allowance`. Writes nothing.
+/// Reads what the response to a transaction would contain now, and counts it in `allowance`. Writes nothing.
 ///
 /// # Errors
 /// [`Refusal::AnswerTooLarge`]. Other errors are left to the write itself.

@@ -15,7 +15,7 @@ use crate::kv::compare::holds;
 use crate::kv::range;
 use crate::requests::request::{Command, Request, Requests};
 
-/// The most rows that the next entry reads from the file of `store`. `u64::MAX` if that cannot be told quickly.
+/// The most rows that the next entry reads from the file of `store`. `u64::MAX` if that cannot be determined quickly.
 pub fn stored_rows(store: &Store, requests: &Requests) -> u64 {
     of_commands(store, &requests.commands)
 }

@@ -14,7 +14,7 @@ const PAGE_CHANGES: usize = 10_000;
 /// An answer ends with the change that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Answers a request whose permissions the caller has checked. It may wait for the disk.
+/// Serves a request whose permissions the caller has checked. It may wait for the disk.
 ///
 /// # Errors
 /// A row is damaged or cannot be read.

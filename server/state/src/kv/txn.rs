@@ -27,7 +27,7 @@ pub fn is_read_only(request: &TxnRequest) -> bool {
     ranges(request).all(|range| range.is_some())
 }
 
-/// Whether a member may answer a read-only transaction from its own state, which may be behind the leader. As in etcd,
+/// Whether a member may serve a read-only transaction from its own state, which may be behind the leader. As in etcd,
 /// this is so when every operation is a serializable range, and also when there is no operation.
 pub fn is_serializable(request: &TxnRequest) -> bool {
     ranges(request).all(|range| range.is_some_and(|range| range.serializable))

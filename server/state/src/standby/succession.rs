@@ -1,4 +1,4 @@
-//! The rules of a hand-over, by which at most one of a source and its standbys accepts writes.
+//! The rules of a switchover, which ensure that at most one of a source and its standbys accepts writes.
 //!
 //! ```text
 //! standby   CHECKING ─► BEGUN ────────────────────────────► primary

@@ -1,5 +1,5 @@
-//! Timelines tell whether two clusters have the same revisions. The cluster id cannot: unrelated clusters may share it,
-//! and a restore keeps it.
+//! Timelines determine whether two clusters have the same revisions. The cluster id cannot: unrelated clusters may
+//! share it, and a restore keeps it.
 //!
 //! ```text
 //! a  1 ──────── 50 ──── 57        the old primary
@@ -18,7 +18,7 @@ const MAX_ANCESTORS: usize = 64;
 /// The member id in the alarm CORRUPT with which every promotion stops an etcd.
 pub const FENCE: u64 = u64::from_be_bytes(*b"keystead");
 
-/// The member id in a second alarm, which tells the promotion that has stopped an etcd.
+/// The member id in a second alarm, which identifies the promotion that has stopped an etcd.
 pub fn claim(promotion: u64) -> u64 {
     (FENCE & !u64::from(u32::MAX)) | (promotion & u64::from(u32::MAX))
 }

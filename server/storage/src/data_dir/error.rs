@@ -57,8 +57,8 @@ pub enum DataDirError {
     },
     /// The files of an earlier release cannot be moved by renaming them.
     #[error(
-        "the files of data directory {0} must move to its folder member, which is on another file system: remove that \
-         folder, or move FORMAT, store and wal there yourself"
+        "the files of data directory {0} must move to its subdirectory member, which is on another file system: \
+         remove that subdirectory, or move FORMAT, store and wal there yourself"
     )]
     OtherFileSystem(PathBuf),
     /// A start was interrupted while it moved the files of an earlier release.

@@ -42,7 +42,7 @@ impl Layout {
         if (flat || migrating) && (current || etcd) {
             return Err(mixed(
                 "those of an earlier release (FORMAT, store and wal)",
-                "the folder member",
+                "the subdirectory member",
             ));
         }
         if etcd && current && !has(&member, CONVERTING)? {

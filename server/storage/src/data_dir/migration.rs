@@ -50,7 +50,7 @@ pub(super) fn run(dir: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError
         for step in STEPS {
             step.take(dir, wal_dir).map_err(&fail)?;
         }
-        tracing::info!(dir = %dir.display(), "moved the member's files to the folder member");
+        tracing::info!(dir = %dir.display(), "moved the member's files to the subdirectory member");
     }
     files::remove(&dir.join(LOCK)).map_err(fail)
 }

@@ -1,5 +1,5 @@
-//! The member's data directory. All that the member stores lies in the folder `member/`, because etcd's runbooks test, remove
-//! and replace that folder.
+//! The member's data directory. Everything that the member stores is in the subdirectory `member/`, because etcd's
+//! runbooks test, remove and replace that directory.
 //!
 //! ```text
 //! <dir>/member/     0700
@@ -14,7 +14,7 @@
 //!   store/          the multi-version store
 //! ```
 //!
-//! Opened before anything in it. The data in a directory that is refused are never changed.
+//! The directory is opened before any file in it. The data in a directory that is refused are never changed.
 
 mod ballast;
 mod error;

@@ -8,8 +8,8 @@
 //! ```
 //! Before the rename no member starts on the directory, and a new restore may replace what is there.
 //!
-//! A conversion is a restore beside the files that etcdutl wrote. The marker `CONVERTING` stands from its beginning until
-//! these files are gone. While etcd's database exists, the next start converts it again.
+//! A conversion is a restore alongside the files that etcdutl wrote. The marker `CONVERTING` exists from the start of
+//! the conversion until these files are gone. While etcd's database exists, the next start converts it again.
 
 use std::fs::{self, File};
 use std::io;

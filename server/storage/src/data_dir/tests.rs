@@ -137,7 +137,7 @@ fn foreign_incomplete_and_mixed_data_are_refused_unchanged() {
         ),
         (
             format!("{FLAT} {ETCD}"),
-            "those of an earlier release (FORMAT, store and wal) and the folder member",
+            "those of an earlier release (FORMAT, store and wal) and the subdirectory member",
         ),
         (format!("{FLAT} member/FORMAT"), "holds two sets of data"),
         (format!("MIGRATING {ETCD}"), "holds two sets of data"),

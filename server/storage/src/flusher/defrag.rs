@@ -155,9 +155,7 @@ impl Task {
         if requests.is_empty() {
             self.count_automatic(&done, cancelled);
         } else if cancelled && done.is_err() {
-            tracing::info!(
-                "the defragmentation begins again after a compaction that is more urgent"
-            );
+            tracing::info!("the defragmentation will restart after a more urgent compaction");
             self.defrag.requests.append(&mut requests);
             self.defrag.requests.retain(|answer| !answer.is_closed());
         } else if let Err(error) = &done {
@@ -227,7 +225,7 @@ impl Task {
             return counts.done.add(1);
         };
         if cancelled {
-            tracing::info!("the automatic defragmentation made way for more urgent work");
+            tracing::info!("the automatic defragmentation was interrupted by more urgent work");
             return counts.cancelled.add(1);
         }
         match error.kind() {

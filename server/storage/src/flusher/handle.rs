@@ -51,7 +51,7 @@ impl Handle {
         }
     }
 
-    /// Tells the flusher that a compaction was applied.
+    /// Notifies the flusher that a compaction was applied.
     pub fn compact(&self) {
         self.send(Command::Compact);
     }
@@ -96,7 +96,7 @@ impl Handle {
         answered.await.unwrap_or_else(|_| {
             Err(io::Error::new(
                 io::ErrorKind::BrokenPipe,
-                "the flusher has ended",
+                "the flusher has stopped",
             ))
         })
     }

@@ -1,4 +1,4 @@
-//! What the flusher asks of the member that it works for, and tells it.
+//! The interface through which the flusher queries and notifies its member.
 
 use crate::position::Position;
 

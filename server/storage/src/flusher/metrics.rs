@@ -30,11 +30,11 @@ pub struct Metrics {
     pub compaction_steps: Histogram,
     /// Physical compactions as a whole.
     pub compactions: Histogram,
-    /// When the last physical compaction ended, in seconds of Unix time; 0 before the first.
+    /// When the last physical compaction finished, in seconds of Unix time; 0 before the first.
     pub compacted_at_secs: Gauge,
 }
 
-/// How the automatic defragmentations have ended.
+/// The number of automatic defragmentations, by result.
 #[derive(Debug, Default)]
 pub struct AutoDefragCounts {
     /// The file was replaced.

@@ -1,9 +1,9 @@
 //! The flusher thread: writes applied changes to the store in the background.
 //!
-//! A member applies entries that are not synced yet, but the store must never be ahead of the log on disk. So a flush ends
-//! at the lesser of the applied and the synced position. Between flushes, the thread runs steps of physical compaction,
-//! writes checkpoints of the index, begins and ends defragmentations, and reports how far the log may be purged. Applying
-//! entries never waits for this thread.
+//! A member applies entries that are not synced yet, but the store must never be ahead of the log on disk. So a flush
+//! stops at the lesser of the applied and the synced position. Between flushes, the thread runs steps of physical
+//! compaction, writes checkpoints of the index, starts and completes defragmentations, and reports how far the log may
+//! be purged. Applying entries never waits for this thread.
 
 mod defrag;
 mod defrag_schedule;
@@ -408,7 +408,7 @@ impl Task {
         if ended > 0 {
             tracing::warn!(
                 count = ended,
-                "ended snapshots or hashes that kept too much disk space from being reused"
+                "aborted snapshots or hashes that kept too much disk space from being reused"
             );
         }
     }
@@ -461,14 +461,14 @@ fn warn_on_failed_checkpoint<T>(written: Result<T, FlushError>) {
     }
 }
 
-/// Ends the process after a failed write: only a restart can find out what is on the disk.
+/// Terminates the process after a failed write: only a restart can find out what is on the disk.
 fn exit_on_failed_write(error: &FlushError) {
     if let FlushError::Storage(error) = error {
         halt(&error.to_string());
     }
 }
 
-/// Converts the error for callers outside the store. Ends the process after a failed write.
+/// Converts the error for callers outside the store. Terminates the process after a failed write.
 pub fn io_result<T>(result: Result<T, FlushError>) -> io::Result<T> {
     result
         .inspect_err(exit_on_failed_write)

@@ -281,7 +281,8 @@ impl Wal {
         self.shared.submit(Operation::Barrier { done })
     }
 
-    /// Lets an idle log sync, so that [`Wal::activity`] shows whether its disk answers. The log does not grow by that.
+    /// Lets an idle log sync, so that [`Wal::activity`] shows whether its disk is responsive. This does not grow the
+    /// log.
     pub fn sync_if_idle(&self) {
         let Ok(mut state) = self.shared.accepting() else {
             return;
@@ -386,7 +387,7 @@ impl Wal {
         self.shared.counting.read()
     }
 
-    /// Writes what is queued and the commit id, then ends the log's threads. Later calls are refused.
+    /// Writes what is queued and the commit id, then stops the log's threads. Later calls are refused.
     pub fn close(&self) {
         for ended in self.begin_close() {
             warn_on_panic(ended.join());

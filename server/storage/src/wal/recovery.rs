@@ -385,7 +385,7 @@ impl Scan<'_> {
                 self.files,
                 number,
                 offset,
-                "a damaged batch with newer ones behind it",
+                "a damaged batch is followed by newer batches",
             ));
         }
         let behind_purged = self

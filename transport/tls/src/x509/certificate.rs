@@ -66,7 +66,7 @@ impl Certificate {
             return Err(malformed("its serial number is negative"));
         }
         if parsed.signature != parsed.signature_algorithm {
-            return Err(malformed("it names two signature algorithms"));
+            return Err(malformed("it specifies two different signature algorithms"));
         }
         let extensions = match parsed.version() {
             X509Version::V1 | X509Version::V2 => None,

@@ -1,4 +1,4 @@
-//! Judges certificates by the rules of Go's `crypto/x509`, which etcd uses. It must never accept what Go refuses;
+//! Verifies certificates by the rules of Go's `crypto/x509`, which etcd uses. It must never accept what Go refuses;
 //! `tests/etcd_rules.rs` compares the two.
 //!
 //! x509-parser and der decode, and rustls's algorithms verify signatures. webpki cannot build the chains: it checks

@@ -1,4 +1,5 @@
-//! The names for which an authority may issue certificates. As in Go, they restrict alternative names, not subjects.
+//! The names for which a certificate authority (CA) may issue certificates. As in Go, they restrict alternative names,
+//! not subjects.
 
 use std::net::IpAddr;
 

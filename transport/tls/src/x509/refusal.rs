@@ -27,7 +27,7 @@ pub(crate) enum Cause {
     KeyType,
     #[error("is signed with {0}, which is not supported")]
     SignatureAlgorithm(String),
-    #[error("was not signed by the key of {0:?}; two authorities may have this name")]
+    #[error("was not signed by the key of {0:?}; two certificate authorities may have this name")]
     Signature(String),
     // Programs search for both Go's words and rustls's name of this error.
     #[error("is signed by unknown authority {0:?} (UnknownIssuer)")]
@@ -36,7 +36,7 @@ pub(crate) enum Cause {
     NotAnAuthority,
     #[error("must not issue certificates: its key usage lacks keyCertSign")]
     NoCertificateSigning,
-    #[error("allows only {0} authorities below it (pathlen)")]
+    #[error("allows only {0} intermediate CAs below it (pathlen)")]
     PathLength(u32),
     #[error("has too many possible issuers")]
     TooManyIssuers,
@@ -73,7 +73,7 @@ impl Cause {
 
 fn alternative_names(names: &[String]) -> String {
     match names {
-        [] => "it has no alternative names, and the common name does not count".to_owned(),
+        [] => "it has no alternative names, and the common name is ignored".to_owned(),
         _ => format!("its alternative names are {}", list(names)),
     }
 }

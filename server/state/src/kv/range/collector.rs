@@ -1,4 +1,4 @@
-//! Collects the rows of an answer in their order, within an [`Allowance`].
+//! Collects the rows of a response in their order, within an [`Allowance`].
 
 use keystead_mvcc::{KeyValueRef, Meta, ReadError, Revision, Row, Scan};
 

@@ -1,10 +1,11 @@
 //! etcd's Range: limit, count, sorting and filters.
 //!
 //! The Range service calls it with a [`View`](keystead_mvcc::View), and transactions with a view that includes their
-//! own writes. Rows stay encoded, so an answer copies them from the store as they are. Requests must have passed
+//! own writes. Rows stay encoded, so a response copies them from the store as they are. Requests must have passed
 //! [`crate::requests::check`].
 //!
-//! Filters, sorting and `keys_only` work on the index. A value is read only if the answer contains it or is sorted by it.
+//! Filters, sorting and `keys_only` work on the index. A value is read only if the response contains it or is sorted by
+//! it.
 
 mod collector;
 mod ranking;
@@ -22,7 +23,7 @@ use crate::costs::allowance::{Allowance, ROW_BYTES};
 use collector::{Collector, key_row};
 use ranking::{Candidate, Ranking, SortKey};
 
-/// The answer to a range.
+/// The result of a range request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeAnswer {
     /// The rows, in the requested order. Each payload is an encoded `KeyValue`.
@@ -36,7 +37,7 @@ pub struct RangeAnswer {
 }
 
 impl RangeAnswer {
-    /// The answer as a message. Its header contains only the revision.
+    /// The result as a response message. Its header contains only the revision.
     ///
     /// # Errors
     /// [`Refusal::DamagedRow`] when a row is not an encoded `KeyValue`.
@@ -63,7 +64,7 @@ impl RangeAnswer {
     }
 }
 
-/// Answers a range request.
+/// Executes a range request.
 ///
 /// # Errors
 /// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when the requested revision cannot be read;
@@ -72,7 +73,7 @@ pub fn range(read: &impl Read, request: &RangeRequest) -> Result<RangeAnswer, Re
     within(read, request, &mut Allowance::new(usize::MAX))
 }
 
-/// Like [`range`], for an answer that may be large.
+/// Like [`range`], for a result that may be large.
 ///
 /// # Errors
 /// Those of [`range`], and [`Refusal::AnswerTooLarge`].

@@ -93,7 +93,7 @@ impl Comparison {
         Ok(())
     }
 
-    /// Ends the comparison. Returns the second pass, which also copies `tables`.
+    /// Completes the comparison. Returns the second pass, which also copies `tables`.
     ///
     /// # Errors
     /// Every kind of [`LoadError`].
