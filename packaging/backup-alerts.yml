@@ -8,14 +8,14 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A restore would lack the newest writes. The log of {{ $labels.instance }} has the cause.
+          summary: The backup is lagging, so a restore would miss the newest writes. The log of {{ $labels.instance }} has the cause.
       - alert: KeysteadBackupDown
         expr: up{job="keystead-backup"} == 0 or absent(up{job="keystead-backup"})
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: A recorder does not run, or is not scraped.
+          summary: A backup agent is not running, or is not being scraped.
       - alert: KeysteadBackupStorageErrors
         expr: increase(keystead_backup_errors_total{side="storage"}[15m]) > 0
         labels:
@@ -29,10 +29,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} stores no snapshots, so restores take longer and nothing is removed."
+          summary: "{{ $labels.instance }} has not stored a recent snapshot, so restores take longer and old data is not removed."
       - alert: KeysteadBackupGaps
         expr: increase(keystead_backup_chains_total[1h]) > 3
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} keeps beginning chains, and the states between them cannot be restored."
+          summary: "{{ $labels.instance }} keeps starting new backup chains, and the states between them cannot be restored."

@@ -1,4 +1,4 @@
-# Prometheus's rules for the certificates and authorities that members use.
+# Prometheus's rules for the certificates and CAs that members use.
 groups:
   - name: keystead-certificates
     rules:
@@ -10,7 +10,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.file }} of {{ $labels.instance }} ends soon. Run `keystead cert renew`, and copy the files."
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires soon. Run `keystead cert renew`, and copy the files."
       # Within 3 days or a tenth of its life, or in the past.
       - alert: KeysteadCertificateEnds
         expr: >-
@@ -19,4 +19,4 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "New connections of {{ $labels.instance }} fail once {{ $labels.file }} has ended. Renew it now."
+          summary: "New connections of {{ $labels.instance }} fail once {{ $labels.file }} has expired. Renew it now."

@@ -1,4 +1,4 @@
-# The endpoints that the service keystead-register keeps registered. It follows this file within seconds.
+# The endpoints that the service keystead-register keeps registered. Changes to this file apply within seconds.
 # Try a change first with: keystead register --file /etc/keystead/services.yaml --validate
 #
 # For your first entry, remove the brackets in the next line.

@@ -1,4 +1,4 @@
-"""Builds platforms into a release folder, and assembles the jar, the licences and the checksums from what is there.
+"""Builds platforms into a release directory, and assembles the jar, the licences and the checksums from what is there.
 
 Without arguments it builds every platform that this machine can build, and then assembles. With platforms it only
 builds, so that several machines can fill one folder.

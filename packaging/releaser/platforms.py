@@ -31,7 +31,7 @@ class Platform:
         return {"windows": f"{name}.dll", "macos": f"lib{name}.dylib"}.get(self.system, f"lib{name}.so")
 
     def binutils(self) -> dict[str, str]:
-        """The variables that name GNU's tools for a Linux platform with another processor than this machine's."""
+        """The environment variables that select the GNU toolchain when cross-compiling for Linux."""
         processor = self.triple.partition("-")[0]
         if self.system not in ("glibc", "musl") or processor == platform.machine():
             return {}

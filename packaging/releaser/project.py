@@ -20,7 +20,7 @@ class ReleaseError(Exception):
 
 
 def run(*command: str | Path, cwd: Path = ROOT, env: Mapping[str, str | Path] = {}) -> str:
-    """Runs a program with further variables, and returns its output. Its standard error goes to the user."""
+    """Runs a command with additional environment variables, and returns its stdout. Its stderr is passed through."""
     require(str(command[0]))
     variables: dict[str, str | Path] = {**os.environ, "CARGO_TARGET_DIR": TARGET, **env}
     done = subprocess.run(command, cwd=cwd, env=variables, stdout=subprocess.PIPE, encoding="utf-8", errors="replace")

@@ -201,7 +201,7 @@ def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single
         ("cert user cluster m1", "cluster/m1 exists already"),
         ("cert user cluster ../up", "cannot be a name"),
         ("cert user cluster app --role none", "there is no role none"),
-        ("cert user cluster/admin app", "is not a folder that `keystead init` wrote"),
+        ("cert user cluster/admin app", "is not a directory created by `keystead init`"),
         ("cert member cluster localhost", "if it is dead, add `--replace m1`"),
         ("cert member cluster localhost:3379 --replace m9", "there is no member m9"),
         ("cert member cluster localhost:3379 --replace m1", "not enough started members"),

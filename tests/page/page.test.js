@@ -32,7 +32,7 @@ scenario("every view works, empty and full, and shows markup as text", {}, async
     Users: ["There are no users", MARKUP],
   };
   const page = await visit.open("");
-  await shows(health(page), "All is well");
+  await shows(health(page), "The cluster is healthy");
   for (const [view, [empty]] of Object.entries(views)) {
     await goTo(page, view);
     await shows(page.getByRole("main"), empty);
@@ -108,14 +108,14 @@ scenario("Release tells a holder, and one that does not listen keeps the lock fo
 
   await allowChanges(page);
   await press(page, "Release");
-  await confirm(page, "Tell the holder");
+  await confirm(page, "Notify the holder");
   await shows(unnamed, "Holder");
 
   await press(page, "Release");
-  await page.getByLabel("Seconds to let go").fill("600");
+  await page.getByLabel("Grace period in seconds").fill("600");
   await shows(page.getByRole("dialog"), "needs up to 1 h");
-  await confirm(page, "Tell the holder");
-  await shows(unnamed, "Letting go");
+  await confirm(page, "Notify the holder");
+  await shows(unnamed, "Releasing");
   assert.match(await cluster.insist("lock", "--list"), /^report, releasing/);
 });
 
@@ -358,7 +358,7 @@ scenario("a restricted user logs in, and the login expires", { tls: "server", fa
   await cluster.put("open/color", "green");
   await shows(region(page, "Key"), "green");
   await goTo(page, "Cluster");
-  await shows(health(page), "All is well");
+  await shows(health(page), "The cluster is healthy");
   for (const view of ["Locks", "Services", "Jobs"]) {
     await goTo(page, view);
     await shows(page.getByRole("main"), /may read only some keys.*This user sees no/);
@@ -404,7 +404,7 @@ scenario(
   async (visit) => {
     await visit.cluster.put("/registry/pods/default/web", "{}");
     const page = await visit.openAt(await visit.cluster.ui());
-    await shows(health(page), "All is well");
+    await shows(health(page), "The cluster is healthy");
     await shows(page.getByRole("main"), "etcd cluster");
     assert.ok(await page.getByRole("switch", { name: "Allow changes" }).isDisabled());
     await goTo(page, "Keys");
@@ -431,7 +431,7 @@ scenario(
     const port = `--port=${await freePort()}`;
     const first = visit.cluster.command("ui", port);
     const page = await visit.openAt(await first.firstLine());
-    await shows(health(page), "All is well");
+    await shows(health(page), "The cluster is healthy");
     await first.stop("SIGKILL");
     await visit.cluster.ui(port);
     await shows(page.getByRole("alert"), "open the new link");
@@ -501,7 +501,7 @@ scenario("the page works behind the proxy that the manual shows", { ways: [MEMBE
   await eventually(() => send(`http://${proxy}`, "/store/health"));
 
   const page = await visit.openAt(`http://${proxy}/store/ui`);
-  await shows(health(page), "All is well");
+  await shows(health(page), "The cluster is healthy");
   let frames = 0;
   page.on("websocket", (socket) => socket.on("framereceived", () => frames++));
   await goTo(page, "Keys");

@@ -1,4 +1,5 @@
-//! What a server tells the page about itself in `context.json`. The content security policy follows from it.
+//! The information that a server passes to the web UI in `context.json`. The content security policy is derived from
+//! it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,7 +7,7 @@ use std::time::Duration;
 use http::Uri;
 use serde::Serialize;
 
-/// The program that serves the page, and what the page may do through it.
+/// The server that hosts the web UI, and what the web UI may do through it.
 #[derive(Debug, Serialize)]
 pub struct Context {
     server: &'static str,
@@ -18,7 +19,7 @@ pub struct Context {
     pub(crate) origins: BTreeSet<String>,
 }
 
-/// The credentials that `keystead ui` adds to the page's calls.
+/// The credentials that `keystead ui` adds to the web UI's requests.
 #[derive(Clone, Debug, Serialize)]
 #[serde(tag = "by", rename_all = "lowercase")]
 pub enum Lent {
@@ -34,18 +35,18 @@ pub enum Lent {
     },
 }
 
-/// Whether the page may learn the hosts of the members.
+/// Whether the web UI may see the host names of the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hosts {
     /// It may call only these hosts.
     Named,
-    /// It may call any host at the members' ports. With authentication only users may list the members, but the page
-    /// loads before the login.
+    /// The web UI may call any host on the members' ports. With authentication enabled, only users may list the
+    /// members, but the web UI loads before the login.
     Hidden,
 }
 
 impl Context {
-    /// The context of a member. The page asks the other members for their status at `client_urls`.
+    /// The context of a member. The web UI requests the status of the other members at `client_urls`.
     pub fn of_member<'a>(client_urls: impl IntoIterator<Item = &'a str>, hosts: Hosts) -> Context {
         let urls = client_urls.into_iter();
         Context {

@@ -1,4 +1,4 @@
-//! The files of the page, which `build.rs` embeds.
+//! The static files of the web UI, which `build.rs` embeds.
 
 use http::HeaderMap;
 use http::header::IF_NONE_MATCH;

@@ -1,5 +1,5 @@
-//! Serves the page that shows a cluster, for a member and for `keystead ui`. The page is the folder `web/` as it is:
-//! no tool but Rust's compiler touches it. This crate does no I/O and knows no cluster.
+//! Serves the web UI, for a member and for `keystead ui`. The directory `web/` is embedded unchanged, with no
+//! JavaScript build step. This crate does no I/O and does not access the cluster.
 
 mod context;
 mod files;
@@ -24,8 +24,8 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; \
     connect-src 'self'";
 
-/// Answers a request for `/ui` or a path below it. Returns None if `path` is not one of the page's. `path` is the
-/// request's path without the server's own prefix.
+/// Responds to a request for `/ui` or a path below it. Returns None if `path` does not belong to the web UI. `path` is
+/// the request's path without the server's own prefix.
 pub fn answer(
     path: &str,
     request: &Parts,

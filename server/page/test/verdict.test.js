@@ -57,5 +57,5 @@ test("the verdict is that of the table", () => {
 });
 
 test("a member that the browser cannot ask leaves the verdict open", () => {
-  assert.deepEqual(verdict([{}, {}, { state: "unknown" }]), [["neutral: m1 leads; no word yet from m3."]]);
+  assert.deepEqual(verdict([{}, {}, { state: "unknown" }]), [["neutral: m1 leads; waiting for a response from m3."]]);
 });

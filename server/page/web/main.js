@@ -1,4 +1,4 @@
-// Starts the page. Imports run one way:
+// Starts the web UI. Imports run one way:
 //
 //   views/    one function for each screen, from the address and the data to elements
 //   widgets/  the parts that several views share

@@ -60,7 +60,7 @@ async fn it_answers_through_an_outage_and_says_how_stale_it_is() {
         server.restart().await;
         nameserver
             .process
-            .logs("the answers are current again")
+            .logs("responses are up to date again")
             .await;
         eventually("an answer without a mark", async || {
             let output = dig.output(&nameserver, "api.keystead").await;

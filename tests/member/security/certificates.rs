@@ -196,7 +196,7 @@ async fn a_lost_admin_profile_is_replaced_and_revoked() {
     site.run("cert renew cluster admin --validity 149s");
     let verdict = site.try_run("status").expect_err("a warning");
     assert!(
-        verdict.contains("The certificate root on this client ends in"),
+        verdict.contains("The certificate root on this client expires in"),
         "{verdict}"
     );
 }

@@ -21,7 +21,12 @@ async fn loses_members(kind: Kind, product: &str) {
     let Some(mut cluster) = Cluster::start(kind, 3, &[]).await else {
         return;
     };
-    let report = finds(&cluster.members()[0], "", "All is well: all 3 members").await;
+    let report = finds(
+        &cluster.members()[0],
+        "",
+        "The cluster is healthy: all 3 members",
+    )
+    .await;
     let members = report["cluster"]["members"].as_array().expect("a list");
     for member in members {
         let release = member["release"].as_str().expect("it has metrics");
@@ -72,7 +77,10 @@ async fn status_tells_a_dead_endpoint_from_a_refused_user() {
     let nobody = format!("--endpoints={}", free_address());
     let mut dead = command(&server, ["status", &nobody]);
     let (code, output, _) = finish(dead.env_remove("ETCDCTL_COMMAND_TIMEOUT")).await;
-    assert!(output.starts_with("PROBLEM: No member answers"), "{output}");
+    assert!(
+        output.starts_with("PROBLEM: No member responds"),
+        "{output}"
+    );
     assert!(code == 1 && output.contains("refused"), "{output}");
 
     for line in ["user add root:s", "user add app:s", "auth enable"] {
@@ -80,7 +88,7 @@ async fn status_tells_a_dead_endpoint_from_a_refused_user() {
     }
     let (code, _, errors) = run(&server, "status").await;
     assert!(code == 1 && errors.contains("log in with"), "{errors}");
-    finds(&server, " --user app:s", "All is well").await;
+    finds(&server, " --user app:s", "The cluster is healthy").await;
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use tokio::process::Command;
 
 use super::{Secured, start};
 
-const RENEW: &str = "keystead cert renew FOLDER";
+const RENEW: &str = "keystead cert renew ";
 
 #[tokio::test]
 async fn commands_advise_a_renewal_when_their_certificate_or_that_of_the_member_has_ended() {

@@ -12,11 +12,11 @@ use keystead_feed::{FeedError, NoPrimary};
 pub enum Error {
     /// The URL names no supported storage.
     #[error(
-        "{0} is no place for a backup: give a directory, file:///DIRECTORY, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or \
-         gs://BUCKET/PREFIX"
+        "{0} is not a valid backup location: specify a directory, file:///DIRECTORY, s3://BUCKET/PREFIX, \
+         az://CONTAINER/PREFIX or gs://BUCKET/PREFIX"
     )]
     Url(String),
-    /// A variable for a bucket is invalid.
+    /// An environment variable that configures a bucket is invalid.
     #[error("{variable} cannot be used: {reason}")]
     Setting {
         /// Its name.
@@ -43,11 +43,11 @@ pub enum Error {
     Identity(PathBuf, io::Error),
     /// No private key fits an object.
     #[error(
-        "{0} is encrypted: give --identity a file with the private key of one of its recipients"
+        "{0} is encrypted: use --identity to specify a file with the private key of one of its recipients"
     )]
     NoIdentity(String),
-    /// A recorder without recipients would add unencrypted data to an encrypted backup.
-    #[error("{0} is encrypted: give --encrypt-to, or use another directory or prefix")]
+    /// A backup agent without recipients would add unencrypted data to an encrypted backup.
+    #[error("{0} is encrypted: specify --encrypt-to, or use another directory or prefix")]
     Encrypted(String),
     /// The backup's directory is missing or cannot be created.
     #[error("the directory {0} cannot be used: {1}")]
@@ -70,30 +70,30 @@ pub enum Error {
     },
     /// Another recorder is storing a history there that the cluster does not continue, or it has other recipients.
     #[error(
-        "another recorder writes to {0}, for another cluster with the same id or with other recipients: stop it, or \
+        "another backup agent writes to {0}, for another cluster with the same id or with other recipients: stop it, or \
          give each its own directory or prefix"
     )]
     OtherRecorder(String),
     /// Objects of the newest chain have disappeared.
     #[error("objects in {0} have disappeared, so a new snapshot is needed")]
     Vanished(String),
-    /// The endpoints lead only to standbys, and to clusters that have handed over.
-    #[error("{0}; give --endpoints the members of the primary and of its standbys")]
+    /// The endpoints belong only to standbys, and to former primaries after a switchover.
+    #[error("{0}; list the members of the primary and of its standbys in --endpoints")]
     NoPrimary(NoPrimary),
     /// The cluster refuses the client.
     #[error("the cluster cannot be read: {0}")]
     Cluster(#[from] keystead_client::Error),
-    /// The cluster gives no snapshot or no changes.
+    /// A snapshot or changes cannot be read from the cluster.
     #[error("the cluster cannot be read: {0}")]
     Feed(#[from] FeedError),
     /// The address for metrics cannot be used.
     #[error("cannot listen on {0}: {1}")]
     Listen(SocketAddr, io::Error),
-    /// The recorder was stopped, and could not store all that it had read.
+    /// The backup agent was stopped before it could store everything that it had read.
     #[error("stopped before the last changes were stored")]
     Unfinished,
     /// A temporary file cannot be written.
-    #[error("the temporary directory cannot be used; TMPDIR chooses another: {0}")]
+    #[error("the temporary directory cannot be used; set TMPDIR to choose another: {0}")]
     Temporary(io::Error),
     /// The restored snapshot cannot be written.
     #[error("{0} cannot be written: {1}")]
@@ -152,8 +152,8 @@ pub enum Problem {
         /// Its format and this release's.
         reason: String,
     },
-    /// An object is intact, but the changes up to it do not give the source's state.
-    #[error("{name} does not fit the changes before it: {reason}")]
+    /// An object is intact, but the changes up to it do not reproduce the source's state.
+    #[error("{name} is inconsistent with the changes before it: {reason}")]
     Diverged {
         /// The object.
         name: String,

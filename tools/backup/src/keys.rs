@@ -1,4 +1,4 @@
-//! Encryption with age. A recorder needs only public keys; the private ones are needed to restore and to verify.
+//! Encryption with age. The backup agent needs only public keys; the private ones are needed to restore and to verify.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
@@ -17,7 +17,7 @@ pub struct Recipient {
     key: Arc<dyn age::Recipient + Send + Sync>,
 }
 
-/// The keys to which a recorder encrypts. Without any, it does not encrypt.
+/// The public keys to which the backup agent encrypts. Without any, it does not encrypt.
 #[derive(Clone, Default)]
 pub struct Recipients(Vec<Recipient>);
 

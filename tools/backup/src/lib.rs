@@ -1,13 +1,13 @@
-//! Continuous backup to a directory or a bucket, and restore to a point in time.
+//! Continuous backup to a directory or a bucket, and point-in-time recovery.
 //!
 //! ```text
-//! recording   feed ─► queue ─► a piece every second ─┐      snapshots and retention run beside it
+//! recording   feed ─► queue ─► a piece every second ─┐      snapshots and retention run concurrently
 //! layout      names, checksums, the catalog          ├─ Storage
 //! restoring   snapshot + pieces ─► Replay ─► file  ◄─┘      restore and verify
 //! ```
 //! A backup consists of chains. A chain is an unbroken sequence of one source's changes, with snapshots along it. Where the
 //! source cannot continue a chain, a new one begins, so the histories of a cluster and of its restored copy never mix. A
-//! counter orders the chains, and no wall clock does. Two recorders need no lock: they write overlapping pieces to the
+//! counter orders the chains, not the wall clock. Two backup agents need no lock: they write overlapping pieces to the
 //! newest chain, and readers use whatever fits.
 //!
 //! docs/storage-format.md describes the stored bytes.

@@ -1,4 +1,4 @@
-//! What a backup can restore, as far as the names of its objects tell: `keystead backup list`.
+//! Lists the states that a backup can restore, based only on the names of its objects: `keystead backup list`.
 
 use std::fmt;
 
@@ -15,15 +15,15 @@ const LISTINGS: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listing {
-    /// The spans, in the order in which their chains began. Those of two recorders may overlap.
+    /// The spans, in the order in which their chains began. Spans written by two backup agents may overlap.
     pub spans: Vec<Span>,
-    /// What is missing. Damage shows only when the objects are read.
+    /// What is missing. Corruption is detected only when the objects are read.
     pub problems: Vec<Problem>,
     /// The size of all objects.
     pub size_bytes: u64,
 }
 
-/// A time in which every state can be restored.
+/// A period in which every state can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Span {

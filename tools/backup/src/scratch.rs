@@ -19,7 +19,7 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Also removes the user's directories whose processes have ended.
+    /// Creates a temporary directory, and removes those that this user's exited processes left behind.
     ///
     /// # Errors
     /// [`Error::Temporary`].

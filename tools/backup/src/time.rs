@@ -1,5 +1,5 @@
-//! The two times that a backup stores. [`Time`] is by the wall clock of the machine that records, and answers `--time`.
-//! [`RunTime`] is by monotonic clocks, and decides what is old.
+//! The two kinds of timestamp in a backup. [`Time`] comes from the wall clock of the backup agent's host, and is used
+//! to resolve `--time`. [`RunTime`] comes from monotonic clocks, and determines the age of objects.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A call that changes nothing, past the client's namespace.
+//! Sends a read-only call that bypasses the client's namespace.
 
 use keystead_client::relay::Relay;
 use keystead_client::{Code, Error, Kind, Outcome};
@@ -13,7 +13,7 @@ pub(crate) async fn read<A: Message + Default>(
     A::decode(answer).map_err(|error| Error {
         kind: Kind::Internal,
         code: Code::Internal,
-        message: format!("the answer to {path} is malformed: {error}"),
+        message: format!("the response to {path} is malformed: {error}"),
         outcome: Outcome::NotApplied,
         retryable: false,
         endpoint: String::new(),

@@ -6,10 +6,10 @@ use keystead_server::snapshot::FileError;
 /// Why no batch or no snapshot was returned. A feed stays where it was, and may be asked again after any error.
 #[derive(Debug, thiserror::Error)]
 pub enum FeedError {
-    /// The source cannot continue from this place. Take a snapshot.
+    /// The source cannot continue from this position. Take a snapshot.
     #[error("a new snapshot is needed: {0}")]
     NeedsSnapshot(Why),
-    /// No member answered, or the one that did has no quorum. The next attempt may use another endpoint.
+    /// No member responded, or the one that did has no quorum. The next attempt may use another endpoint.
     #[error("the source is not available: {0}")]
     Unreachable(Error),
     /// The source refused the password, or the user does not have the role root.
@@ -32,7 +32,7 @@ pub enum Why {
     /// The member has purged that part of its log, or the cluster was promoted since. The text is the member's.
     #[error("{0}")]
     Log(String),
-    /// The cursor is a place in a log, and the source is etcd or an older Keystead.
+    /// The cursor is a position in a log, and the source is etcd or an older Keystead.
     #[error("the source does not offer its log")]
     NoLog,
     /// The source has compacted the revisions that follow.

@@ -1,5 +1,5 @@
-//! Whether a snapshot continues an earlier history. Keystead's timelines tell that. For a source without them, it is
-//! inferred from the revisions and from the rows at the earlier cursor.
+//! Determines whether a snapshot continues an earlier history. For Keystead, its timelines record this. For a source
+//! without them, it is inferred from the revisions and from the rows at the earlier cursor.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ pub enum Kinship {
 /// The end of what a consumer has.
 #[derive(Clone, Debug)]
 pub struct Earlier {
-    /// Its place in the changes.
+    /// The consumer's position in the change stream.
     pub cursor: Cursor,
     /// A revision that it has reached.
     pub revision: i64,
@@ -36,7 +36,7 @@ pub struct Earlier {
 }
 
 impl Kinship {
-    /// Judges the snapshot that was saved in `file`. It may read all rows of the file.
+    /// Classifies the snapshot that was saved in `file`. It may read all rows of the file.
     ///
     /// # Errors
     /// [`FeedError::File`].

@@ -154,7 +154,7 @@ impl Log {
                 }
                 return Err(error);
             }
-            Ok(Ok(None)) => "the member ended the stream of changes",
+            Ok(Ok(None)) => "the member closed the change stream",
             Err(_) => {
                 self.patience.exceeded();
                 "the member has stopped sending its changes"

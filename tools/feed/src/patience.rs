@@ -1,4 +1,4 @@
-//! How long a feed waits for a silent stream before it tries another endpoint.
+//! The idle timeout after which a feed abandons a stream and tries another endpoint.
 
 use std::time::Duration;
 

@@ -35,11 +35,11 @@ pub enum Kind {
 /// A snapshot that was saved.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
-    /// The place in the source's changes at which the file ends.
+    /// The position in the source's change stream that the snapshot file corresponds to.
     pub cursor: Cursor,
     /// The file's revision.
     pub revision: i64,
-    /// The cluster id in the headers of the source's answers.
+    /// The cluster id in the source's response headers.
     pub cluster_id: u64,
     /// The source's timeline, if it has one.
     pub timeline: Option<Timeline>,

@@ -32,10 +32,10 @@ pub enum Outdated {
     #[error("is demoted")]
     Demoted,
     /// It knows the client URLs of its successor.
-    #[error("was succeeded by the cluster at {0}")]
+    #[error("was superseded by the cluster at {0}")]
     Succeeded(String),
     /// A later timeline is known.
-    #[error("was succeeded by timeline {0:016x}, which began with a promotion or a restore")]
+    #[error("was superseded by timeline {0:016x}, which began with a promotion or a restore")]
     Ancestor(u64),
     /// It was promoted by force, and an operator has chosen its source instead.
     #[error("was promoted by force, and its source has overruled that")]

@@ -32,24 +32,24 @@ struct Answers(Vec<(String, Option<Result<Standing, Error>>)>);
 
 /// The cluster that has the newest writes.
 pub struct Primary {
-    /// It has the endpoints of this cluster, and those that have not answered.
+    /// Contains the endpoints of this cluster, and those that have not responded.
     pub source: Source,
     standing: Standing,
 }
 
-/// Why no endpoint leads to the newest writes.
+/// Why no endpoint belongs to the current primary.
 #[derive(Debug, thiserror::Error)]
 pub enum NoPrimary {
-    /// No endpoint has answered, or one has refused the client.
+    /// No endpoint has responded, or one has refused the client.
     #[error(transparent)]
     Call(#[from] Error),
-    /// The endpoints that have answered, each with the reason.
-    #[error("no endpoint leads to the primary: {}", reasons(.0))]
+    /// The endpoints that responded, each with the reason why it is not the primary.
+    #[error("no endpoint belongs to the current primary: {}", reasons(.0))]
     Outdated(Vec<(String, Outdated)>),
 }
 
 impl Survey {
-    /// Begins to ask.
+    /// Starts polling the endpoints.
     ///
     /// # Errors
     /// An endpoint is not valid.
@@ -75,8 +75,8 @@ impl Survey {
         })
     }
 
-    /// Chooses a primary that no other has succeeded. `known` is the consumer's timeline: a cluster that continues it is
-    /// preferred, and its ancestors are refused.
+    /// Chooses a primary that no other cluster has superseded. `known` is the consumer's timeline: a cluster that
+    /// continues it is preferred, and its ancestors are refused.
     ///
     /// # Errors
     /// See [`NoPrimary`].
@@ -118,7 +118,7 @@ impl Survey {
 }
 
 impl Primary {
-    /// The cluster id in the headers of its answers.
+    /// The cluster id in its response headers.
     pub fn cluster_id(&self) -> u64 {
         self.standing.cluster_id
     }

@@ -1,4 +1,4 @@
-//! A task that ends with its owner.
+//! A task that is aborted when its owner is dropped.
 
 use std::panic::resume_unwind;
 

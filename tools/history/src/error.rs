@@ -69,7 +69,7 @@ pub enum Error {
     )]
     UnevenPrefixes(String),
     /// The server sent what cannot be decoded.
-    #[error("the server's answer is malformed: {0}")]
+    #[error("the server's response is malformed: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// A watch of the history has not reached the present.
     #[error("the server has stopped sending its history")]
@@ -78,7 +78,9 @@ pub enum Error {
     #[error("the server is etcd or an older Keystead, which stores no times and authors")]
     Unsupported,
     /// The cluster was upgraded, and still has an older format.
-    #[error("the cluster stores no times yet; `keystead history --enable` makes it begin")]
+    #[error(
+        "the cluster stores no times yet; run `keystead history --enable` to start recording them"
+    )]
     Disabled,
     /// The history does not reach back to the time. It has the earliest time that it knows, if any.
     #[error("the cluster's history does not reach back to that time{}", begins(*.0))]
@@ -108,7 +110,7 @@ pub enum Error {
         /// The prefix.
         prefix: String,
     },
-    /// Other keys must be deleted, and nothing says where.
+    /// Pruning was requested, but no prefix limits which keys are deleted.
     #[error("the file has no \"prefix\", so --prune would delete all other keys of the cluster")]
     NoPrefix,
     /// The export cannot be written.

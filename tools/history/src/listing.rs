@@ -16,9 +16,9 @@ pub struct Query {
     pub keys: KeyRange,
     /// The revisions.
     pub revisions: RangeInclusive<i64>,
-    /// The most changes.
+    /// The maximum number of changes to return.
     pub limit: usize,
-    /// Whether a member answers from its own data, also without a quorum.
+    /// Whether a member responds from its local data, even without a quorum.
     pub serializable: bool,
 }
 
@@ -39,7 +39,7 @@ pub struct Listing {
 /// Whether a cluster stores times and authors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authors {
-    /// It does.
+    /// The cluster stores times and authors.
     Stored,
     /// It was upgraded, and waits for [`enable`](crate::enable).
     Disabled,

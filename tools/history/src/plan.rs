@@ -10,7 +10,7 @@ use crate::commit::{Write, commit};
 use crate::error::Error;
 use crate::prefix::Prefix;
 
-/// What must be written. Nothing is, until it is [applied](Self::apply).
+/// The writes to perform. Nothing is written until the plan is [applied](Self::apply).
 #[derive(Debug, Default)]
 pub struct Plan {
     writes: Vec<Write>,
@@ -20,9 +20,9 @@ pub struct Plan {
 /// What was done with each key, or would be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// The keys that were not as wanted, in their order.
+    /// The keys that differed from the target state, in key order.
     pub items: Vec<Item>,
-    /// The number of keys that were.
+    /// The number of keys that already matched the target state.
     pub unchanged: usize,
     /// The revisions of the first and the last write, if any was made.
     pub revisions: Option<(i64, i64)>,
@@ -48,7 +48,8 @@ pub enum Action {
     Delete,
     /// It stays, because it was changed later: at this revision, if that is known.
     KeepLater(Option<i64>),
-    /// It stays, because it has or had a lease. Such a key says that a client is alive, which only that client may say.
+    /// The key is skipped, because it has or had a lease. Such a key signals that a client is alive, so only that
+    /// client may write it.
     KeepLeased,
 }
 

@@ -16,7 +16,7 @@ const CHANGES: &str = "/keystead.history.History/Changes";
 const REVISION_AT: &str = "/keystead.history.History/RevisionAt";
 const ENABLE: &str = "/keystead.history.History/Enable";
 
-/// The last revision that was made at `time` or before. With `serializable`, a member without a quorum answers too.
+/// The last revision that was made at `time` or before. With `serializable`, a member responds even without a quorum.
 ///
 /// # Errors
 /// [`Error::Unsupported`], [`Error::Disabled`], [`Error::TooEarly`] and [`Error::Cluster`].
@@ -42,7 +42,7 @@ pub async fn revision_at(
 /// Makes an upgraded cluster store times and authors. Older releases cannot run it afterwards.
 ///
 /// # Errors
-/// [`Error::Unsupported`], and [`Error::Cluster`], which names a member that is too old.
+/// [`Error::Unsupported`], and [`Error::Cluster`], which identifies a member that is too old.
 pub async fn enable(client: &Client) -> Result<(), Error> {
     let (relay, request) = (Relay::new(client, None), EnableRequest {}.encode_to_vec());
     decode::<EnableResponse>(relay.write(ENABLE, &request).await).map(drop)

@@ -1,4 +1,4 @@
-//! Plans to take back one revision, or all changes of some keys since a point in the past.
+//! Plans to revert one revision, or all changes of some keys since a point in the past.
 
 use chrono::{DateTime, Utc};
 use keystead_backup::{Archive, Target};
@@ -33,8 +33,8 @@ pub struct Undo<'a> {
 }
 
 impl Undo<'_> {
-    /// Plans to give the keys that `revision` has changed the state that they had before it. A key stays if its value is
-    /// no longer the one that the revision left. Its revision does not count, so that undos can follow each other.
+    /// Plans to restore the keys that `revision` changed to their previous state. A key is skipped if its value is no
+    /// longer the one that the revision wrote. Values are compared, not revisions, so that consecutive undos work.
     ///
     /// # Errors
     /// [`Error::Compacted`] without a backup, [`Error::Backup`], [`Error::OtherCluster`], [`Error::Neighbour`] and
@@ -58,8 +58,8 @@ impl Undo<'_> {
         plan.within(&self.prefix)
     }
 
-    /// Plans to give all keys the state that they had then, and returns the revision of that state. Every value that was
-    /// written since is a later write, so without `force` only deleted keys return.
+    /// Plans to restore all keys to their state at a past point, and returns the revision of that state. Every value
+    /// written since then counts as a later write, so without `force` only deleted keys are restored.
     ///
     /// # Errors
     /// Those of [`revision`](Self::revision), and without a backup those of [`revision_at`].

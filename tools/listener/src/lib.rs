@@ -27,7 +27,7 @@ const HEADERS_TIMEOUT: Duration = Duration::from_secs(120);
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Runs `serve` for each connection until this future is dropped, which closes them all. At `limit` connections the
-/// oldest makes way for the new one, so that silent clients cannot keep others out.
+/// oldest is closed to admit the new one, so that idle clients cannot keep others out.
 pub async fn accept<F: Future<Output = ()>>(
     listener: TcpListener,
     limit: usize,
@@ -70,7 +70,7 @@ pub async fn accept<F: Future<Output = ()>>(
     }
 }
 
-/// Answers the requests of a connection until it ends, or until an answer upgrades it.
+/// Serves the requests of a connection until it is closed, or until a response upgrades it.
 pub async fn serve_http<F, B>(stream: TcpStream, answer: impl Fn(Request<Incoming>) -> F)
 where
     F: Future<Output = Response<B>>,

@@ -22,7 +22,7 @@ const ADDRESSES: &str = "addr";
 /// The most that the name of an address adds to the domain.
 const ADDRESS_NAME_BYTES: usize = "ffff-ffff-ffff-ffff-ffff-ffff-ffff-ffff.addr.".len();
 
-/// The domain that a nameserver answers for, such as `keystead` or `services.example.com`.
+/// The domain for which a nameserver is authoritative, such as `keystead` or `services.example.com`.
 #[derive(Clone, Debug)]
 pub struct Domain {
     /// In lower case, without the final dot.

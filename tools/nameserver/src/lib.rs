@@ -1,5 +1,5 @@
-//! Answers DNS queries and Prometheus's HTTP discovery from the service registry. It is a client of the cluster, and
-//! the command `keystead dns` runs it.
+//! Serves DNS queries and Prometheus HTTP service discovery from the service registry. It is a client of the cluster,
+//! and the command `keystead dns` runs it.
 //!
 //! ```text
 //!   cluster ──watch──► registry::follow ──► Registrations ──changed services──► Catalog ◄── dns: UDP, TCP
@@ -7,7 +7,7 @@
 //!   other name servers ──► registry::lookups ──addresses of host names────────────┘
 //! ```
 //!
-//! No request waits for the cluster or for another name server: all are answered from the catalog, which keeps its
+//! No request waits for the cluster or for another name server: all are served from the catalog, which keeps its
 //! content while they are down.
 
 mod dns;

@@ -35,7 +35,7 @@ impl Metrics {
         families.counters("keystead_dns_responses_total", "DNS responses.", responses);
         families.counter(
             "keystead_dns_truncated_responses_total",
-            "DNS responses that had no room for all their answers.",
+            "DNS responses that were too small to hold all answer records.",
             self.truncated.get(),
         );
         families.counter(
@@ -56,12 +56,12 @@ impl Metrics {
         for (name, help, value) in [
             (
                 "keystead_dns_staleness_seconds",
-                "For how long changes may have been missed; 0 while the cluster is connected.",
+                "Seconds during which changes may have been missed; 0 while the cluster is connected.",
                 catalog.freshness.staleness().as_secs_f64(),
             ),
             (
                 "keystead_dns_revision",
-                "The revision of the answers; 0 until the registry has been read.",
+                "The registry revision that responses are based on; 0 until the registry has been read.",
                 catalog.revision as f64,
             ),
             (

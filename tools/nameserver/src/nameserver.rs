@@ -21,7 +21,7 @@ use crate::registry::{Catalog, CatalogUpdater, Lookups};
 /// How many ports the system may choose. One that is free for TCP is rarely taken for UDP.
 const PORT_ATTEMPTS: usize = 8;
 
-/// A nameserver that listens, but does not answer until it runs.
+/// A nameserver whose sockets are bound. It does not respond until `run` is called.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -55,9 +55,9 @@ pub struct Options {
     pub listen: SocketAddr,
     /// The address for Prometheus's discovery, the metrics and the health.
     pub http: Option<SocketAddr>,
-    /// How long clients may keep an answer, also a negative one.
+    /// How long clients may cache a response, including a negative one.
     pub ttl: Duration,
-    /// The most records in an A or AAAA answer.
+    /// The maximum number of records in an A or AAAA response.
     pub max_addresses: Option<NonZeroU16>,
     /// The name servers to ask for the host names of endpoints. If the list is empty, they are those of the machine.
     /// With `None`, no name is looked up.
@@ -110,8 +110,9 @@ impl Nameserver {
         })
     }
 
-    /// Follows the registry and answers, until the future is dropped or the client is closed. The cluster need not be
-    /// reachable: queries get SERVFAIL until the registry has been read, and stale answers during a later outage.
+    /// Watches the registry and serves queries, until the future is dropped or the client is closed. The cluster need
+    /// not be reachable: queries get SERVFAIL until the registry has been read, and stale responses during a later
+    /// outage.
     ///
     /// # Errors
     /// [`Error::Registry`], [`Error::Receive`].

@@ -96,7 +96,7 @@ impl Authority {
                 None => others.push(certificate),
             }
         }
-        let foreign = || Error::damaged(key_file, "it is another authority's key");
+        let foreign = || Error::damaged(key_file, "the key belongs to a different CA");
         let (name, certificate) = own.ok_or_else(foreign)?;
         Ok(Authority {
             name,

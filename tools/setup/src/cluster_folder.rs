@@ -1,4 +1,4 @@
-//! The folder of a cluster: creates it, opens it, and makes the folders of members and users in it.
+//! Creates and opens a cluster directory, and creates the directories of members and users in it.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -23,7 +23,7 @@ pub(crate) const PEER_CA_KEY: &str = "peer-ca.key";
 /// The user and the role that may do everything.
 pub(crate) const ROOT: &str = "root";
 
-/// A folder that `keystead init` wrote, with its authorities.
+/// A cluster directory created by `keystead init`, with its certificate authorities (CAs).
 pub struct ClusterFolder {
     pub(crate) path: PathBuf,
     /// Signs the certificates of the client ports and of users.
@@ -32,22 +32,22 @@ pub struct ClusterFolder {
     pub(crate) peers: Authority,
 }
 
-/// A member whose folder is ready for its host.
+/// A member whose directory is ready to be copied to its host.
 #[derive(Debug)]
 pub struct NewMember {
     /// Its name.
     pub name: String,
     /// Where it is to run.
     pub host: Host,
-    /// Its folder.
+    /// The member's directory.
     pub folder: PathBuf,
 }
 
 impl ClusterFolder {
-    /// Writes the folder of a new cluster with a member on each host. `path` must be missing or empty.
+    /// Creates the directory of a new cluster with a member on each host. `path` must be missing or empty.
     ///
     /// # Errors
-    /// Only after [`Error::File`] may a part of the folder exist.
+    /// After [`Error::File`] the directory may be partially written. After any other error nothing was written.
     pub fn create(path: &Path, hosts: &[Host], validity: Duration) -> Result<Vec<NewMember>> {
         let members = founders(path, hosts)?;
         if path.exists() && !files::entries(path)?.is_empty() {
@@ -95,10 +95,10 @@ impl ClusterFolder {
         Ok(members)
     }
 
-    /// Reads the authorities of an existing folder.
+    /// Loads the CAs of an existing cluster directory.
     ///
     /// # Errors
-    /// [`Error::NoCluster`], or [`Error::File`] for an authority that is unreadable or damaged.
+    /// [`Error::NoCluster`], or [`Error::File`] for a CA that is unreadable or damaged.
     pub fn open(path: &Path) -> Result<ClusterFolder> {
         let file = |name| path.join(AUTHORITY).join(name);
         if !file(CLIENT_CA_KEY).try_exists().unwrap_or(true) {
@@ -111,7 +111,7 @@ impl ClusterFolder {
         })
     }
 
-    /// The administrator's profile in the cluster's folder `path`.
+    /// The administrator's profile in the cluster directory `path`.
     pub fn admin(path: &Path) -> PathBuf {
         path.join(ADMIN)
     }

@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::files;
 use crate::host::Host;
 
-/// The name of the file in a member's folder.
+/// The name of the configuration file in a member's directory.
 pub const CONFIGURATION: &str = "keystead.yaml";
 
 /// The settings of a new cluster.

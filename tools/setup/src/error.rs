@@ -1,4 +1,4 @@
-//! Why a cluster's folder was not made or changed.
+//! Errors from creating or changing a cluster directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use keystead_client::{Header, Kind};
 /// The error of all operations. The texts say what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file or folder cannot be read or written.
+    /// A file or directory cannot be read or written.
     #[error("{}: {error}", path.display())]
     File {
         /// The file or folder.
@@ -16,20 +16,20 @@ pub enum Error {
         /// The system's error, or what is wrong with the contents.
         error: io::Error,
     },
-    /// A file of certificates cannot be read. The text names it.
+    /// A file of certificates cannot be read. The message includes its path.
     #[error(transparent)]
     Certificates(io::Error),
-    /// Something is in the place of a new folder.
+    /// The path of a new directory already exists.
     #[error("{} exists already, and is not overwritten; choose another name", .0.display())]
     Exists(PathBuf),
-    /// The folder has no authorities.
-    #[error("{} is not a folder that `keystead init` wrote: it lacks authority/ca.key", .0.display())]
+    /// The directory contains no certificate authorities (CAs).
+    #[error("{} is not a directory created by `keystead init`: it lacks authority/ca.key", .0.display())]
     NoCluster(PathBuf),
-    /// The folder has nothing to list or renew.
+    /// The directory contains no certificates to list or renew.
     #[error("there is no certificate in {}", .0.display())]
     NoCertificates(PathBuf),
-    /// Another authority has signed a certificate in the folder.
-    #[error("{} is not from this cluster's authority, and nothing was changed; move its folder away", .0.display())]
+    /// A certificate in the directory was signed by a different CA.
+    #[error("{} was not issued by this cluster's CA, and nothing was changed; move its directory elsewhere", .0.display())]
     Foreign(PathBuf),
     /// The text cannot be the name of a member or a user.
     #[error(
@@ -39,7 +39,7 @@ pub enum Error {
     Name(String),
     /// The text is not a host.
     #[error(
-        "{0:?} is not a host: give a name or an address, such as db1.example.com, 10.0.0.1 or m1=10.0.0.1:2379"
+        "{0:?} is not a host: specify a host name or an IP address, such as db1.example.com, 10.0.0.1 or m1=10.0.0.1:2379"
     )]
     Host(String),
     /// Two members would have the same name.
@@ -47,16 +47,17 @@ pub enum Error {
     SameName(String),
     /// Two members would listen on the same port.
     #[error(
-        "two members would share a port of {0}: each takes three in a row, so give one another, as in {0}:12379"
+        "two members would share a port of {0}: each uses three consecutive ports, so specify a different port for \
+         one, as in {0}:12379"
     )]
     SamePort(String),
     /// Some members would be on the loopback interface, where the others cannot reach them.
-    #[error("members on other hosts cannot reach {0}: give its name or address in the network")]
+    #[error("members on other hosts cannot reach {0}: specify its network host name or IP address")]
     Loopback(String),
     /// The validity is too short or too long.
     #[error("a certificate must be valid for at least a minute, and at most 3650d")]
     Validity,
-    /// The member to replace is neither in the cluster nor in the folder.
+    /// The member to replace is neither in the cluster nor in the cluster directory.
     #[error("there is no member {0}; `keystead member list` shows all")]
     NoMember(String),
     /// A member has the new one's peer URL.
@@ -69,7 +70,7 @@ pub enum Error {
     },
     /// Another learner has not been promoted yet.
     #[error(
-        "the learner {0} is still joining; start it and wait for its vote, or add `--replace {0}`"
+        "the learner {0} is still joining; start it and wait until it is promoted, or add `--replace {0}`"
     )]
     OtherLearner(String),
     /// A role to grant does not exist.
@@ -106,18 +107,18 @@ pub enum Error {
     LastAdmin,
     /// A certificate of an earlier release does not record which keys it supersedes.
     #[error(
-        "the certificate of {0:?} is from an earlier release, so its key cannot be told from older ones; run \
+        "the certificate of {0:?} is from an earlier release, so its key cannot be distinguished from older ones; run \
          `keystead cert renew --new-keys` for it first"
     )]
     NoGeneration(String),
     /// A step of a CA rotation is out of order. The text says what must come first.
-    #[error("this step of the CA rotation is not due: {0}")]
+    #[error("this step of the CA rotation is out of order: {0}")]
     RotationOrder(&'static str),
-    /// The cluster refused a call, or did not answer.
+    /// The cluster refused a call, or did not respond.
     #[error(transparent)]
     Cluster(#[from] keystead_client::Error),
     /// A key or a certificate could not be made.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Signing(#[from] rcgen::Error),
 }
 

@@ -1,4 +1,4 @@
-//! Writes folders and files so that a reader or a crash sees all of one or nothing.
+//! Writes directories and files atomically: neither a reader nor a crash can expose a partial one.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};

@@ -1,4 +1,4 @@
-//! Where a member runs, as people write it, and the rules for names.
+//! Parses the host of a member as given on the command line, and validates names.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -18,7 +18,7 @@ const PORTS: u16 = 3;
 /// The longest common name of a certificate.
 const MAX_NAME_CHARS: usize = 64;
 
-/// A member's place, written as `[NAME=]HOST[:PORT]`.
+/// A member's address, written as `[NAME=]HOST[:PORT]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host {
     pub(crate) member: Option<String>,

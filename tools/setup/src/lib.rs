@@ -1,4 +1,4 @@
-//! `keystead init` and `keystead cert`: the folder from which an administrator sets a cluster up and keeps it.
+//! `keystead init` and `keystead cert`: the directory from which an administrator sets up and maintains a cluster.
 //!
 //! ```text
 //! cluster/
@@ -7,11 +7,12 @@
 //!   admin/       endpoints ca.crt client.crt client.key           a profile; there is one for each user
 //!   m1/          keystead.yaml ca.crt server.crt server.key       one for each member
 //!                peer-ca.crt peer.crt peer.key
-//!   removed/     the folders of members that were replaced
+//!   removed/     the directories of members that were replaced
 //! ```
 //!
-//! These files are its only record. It reaches the cluster through the public API, and never a host: people copy the
-//! folders. A folder appears whole or not at all, and a private key is replaced only on request.
+//! These files are the only state of this crate. It accesses the cluster through the public API, and never logs in to a
+//! host: the administrator copies the directories. A directory is created atomically, and a private key is replaced
+//! only on request.
 
 mod authority;
 mod cluster_folder;

@@ -41,8 +41,8 @@ struct Known {
 }
 
 impl ClusterFolder {
-    /// Removes the replaced member and revokes its certificate, adds the new one as a learner, writes its folder, and
-    /// updates the endpoints of all profiles. The learner asks for its vote by itself.
+    /// Removes the replaced member and revokes its certificate, adds the new one as a learner, writes its directory,
+    /// and updates the endpoints of all profiles. The learner requests its own promotion.
     ///
     /// # Errors
     /// After [`Error::Cluster`] or [`Error::File`], the old member may be removed. Repeat the call.

@@ -35,7 +35,7 @@ pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 3] = [
 /// What to renew, and how.
 #[derive(Default)]
 pub struct Renewal {
-    /// The folders of members and profiles. Empty for all.
+    /// The directory names of the members and profiles to renew. Empty means all.
     pub names: Vec<String>,
     /// Without it, each certificate is valid for as long as it was.
     pub validity: Option<Duration>,
@@ -43,7 +43,7 @@ pub struct Renewal {
     pub new_keys: bool,
 }
 
-/// Returns the certificates of a cluster's folder, a member's folder or a profile.
+/// Returns the certificates of a cluster directory, a member's directory or a profile.
 ///
 /// # Errors
 /// There is none, or a file is unreadable or damaged.
@@ -68,7 +68,7 @@ pub fn certificates(folder: &Path) -> Result<Vec<Validity>> {
 }
 
 impl ClusterFolder {
-    /// Renews both authorities and the requested certificates. Returns the folders whose files must be copied.
+    /// Renews both CAs and the requested certificates. Returns the directories whose files must be copied.
     ///
     /// # Errors
     /// All certificates are signed before the first is written. After an error in writing, some are new: repeat the call.

@@ -1,4 +1,4 @@
-//! Revokes certificates: stores revocations in the cluster, and keeps a copy in the folder.
+//! Revokes certificates: stores revocations in the cluster, and keeps a copy in the cluster directory.
 //!
 //! A restore brings back the revocations that its snapshot had. The copy lets the administrator send the later ones again.
 
@@ -21,7 +21,7 @@ const RECORD: &str = "revocations";
 pub enum Revoked {
     /// All that have been issued.
     All,
-    /// All except those for the key in its folder.
+    /// All except those for the key in its directory.
     Superseded,
 }
 

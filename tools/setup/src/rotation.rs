@@ -39,7 +39,7 @@ struct CaFiles {
 }
 
 impl ClusterFolder {
-    /// Performs one step. Returns the folders whose `.crt` files must be copied.
+    /// Performs one step. Returns the directories whose `.crt` files must be copied.
     ///
     /// # Errors
     /// After [`Error::RotationOrder`] nothing has changed. After an error in writing, repeat the step.

@@ -6,7 +6,7 @@ auto-compaction-mode: periodic
 auto-compaction-retention: 1h
 # The member turns authentication on before it serves a client. The user root has no password.
 require-auth: true
-# A member that joins as a learner asks for its vote when it has caught up.
+# A member that joins as a learner requests its promotion when it has caught up.
 auto-promote: true
 # The JSON gateway serves only users with a password, which `keystead cert user --gateway` creates.
 enable-grpc-gateway: true

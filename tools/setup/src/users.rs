@@ -15,7 +15,7 @@ use crate::host::checked_name;
 
 /// A user who is to get a profile.
 pub struct NewUser {
-    /// The name of the user and of its folder.
+    /// The name of the user and of its profile directory.
     pub name: String,
     /// They go into a role of the user's own, `user-NAME`.
     pub permissions: Vec<Permission>,
@@ -29,7 +29,8 @@ pub struct NewUser {
 
 impl ClusterFolder {
     /// Creates the user unless the cluster has it, adds the permissions and roles, and writes its profile. Returns the
-    /// profile's folder. A new user shares neither permissions nor certificates with an earlier one of the same name.
+    /// profile's directory. A new user shares neither permissions nor certificates with an earlier one of the same
+    /// name.
     ///
     /// # Errors
     /// The profile is written last, so the same call can be repeated after any error.
@@ -94,7 +95,7 @@ impl ClusterFolder {
         Ok(folder)
     }
 
-    /// Writes the administrator's profile again after it was lost. Needs no running member. Returns its folder.
+    /// Writes the administrator's profile again after it was lost. Needs no running member. Returns its directory.
     ///
     /// # Errors
     /// [`Error::AdminExists`], [`Error::NoEndpoints`], or a member's configuration is unreadable.

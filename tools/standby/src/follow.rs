@@ -1,4 +1,5 @@
-//! The leader's work: applies the source's changes, and loads a snapshot when they cannot continue from the standby's place.
+//! Runs on the leader: applies the source's changes, and loads a snapshot when the source cannot resume from the
+//! standby's position.
 
 use std::convert::Infallible;
 use std::fs;
@@ -69,7 +70,7 @@ impl<'a> Leader<'a> {
         let mut feed = match self.member.standby.place().cursor {
             Some(cursor) if cursor.by_revision == is_etcd => self.source.follow(cursor).await,
             _ => {
-                self.load("the standby has no place in the source's changes")
+                self.load("the standby has no position in the source's change stream")
                     .await?
             }
         };

@@ -1,7 +1,8 @@
 //! The source's part of a promotion. It works on any member, because it only watches what the leader applies.
 //!
 //! 1. [`prepare`] compares both clusters, and waits until the standby is close. A failure changes nothing.
-//! 2. [`run`] stops the source's writes, waits until the standby has all of them, and gets the source's last word.
+//! 2. [`run`] stops the source's writes, waits until the standby has all of them, and gets the source's final
+//!    confirmation.
 //! 3. After an abort, [`release`] lets the source continue.
 
 use std::collections::HashSet;

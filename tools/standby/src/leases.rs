@@ -1,7 +1,8 @@
 //! After a promotion, renews the leases that are still alive at the old etcd.
 //!
-//! etcd answers keepalives under its alarm, so a client that is still connected there believes that it holds its locks.
-//! Its lease must therefore not end here first. A lease that is not renewed anywhere lasts up to twice its TTL.
+//! etcd still serves keepalives while its alarm is raised, so a client that is still connected there believes that it
+//! holds its locks. Its lease must therefore not expire here first. A lease that is not renewed anywhere lasts up to
+//! twice its TTL.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

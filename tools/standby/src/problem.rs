@@ -16,18 +16,19 @@ pub(crate) enum Problem {
     )]
     Unreachable(Error),
     #[error(
-        "the source refuses this member: {0}; --standby-user or --standby-cert must name a user with the role root"
+        "the source refuses this member: {0}; --standby-user or --standby-cert must specify a user with the role root"
     )]
     Refused(Error),
-    #[error("the source does not agree: {}", .0.message)]
+    #[error("the source refused the request: {}", .0.message)]
     Declined(Error),
     #[error(
-        "the source is not a primary; --standby-of must name the cluster that accepts writes, not this one or another standby"
+        "the source is not a primary; --standby-of must specify the cluster that accepts writes, not this one \
+         or another standby"
     )]
     NotPrimary,
     #[error(
-        "--standby-of names another cluster: its id is {found:x}, and the data here are those of {expected:x}; correct the \
-         flag, or start with empty data directories"
+        "--standby-of points to another cluster: its id is {found:x}, and the data here are those of {expected:x}; \
+         correct the flag, or start with empty data directories"
     )]
     OtherCluster { expected: u64, found: u64 },
     #[error("the source was restored or replaced, and has lost changes that this cluster has")]
@@ -38,12 +39,13 @@ pub(crate) enum Problem {
     )]
     OwnData,
     #[error(
-        "the source has stopped its writes; promote this cluster, or if another one has taken over, name that in --standby-of"
+        "the source has stopped its writes; promote this cluster, or if another one has taken over, set \
+         --standby-of to that cluster"
     )]
     SourceStopped,
     #[error(
-        "the source has handed over to the cluster at {0}, which this standby cannot follow by itself; name that in \
-         --standby-of"
+        "the source has switched over to the cluster at {0}, which this standby cannot follow by itself; set \
+         --standby-of to that cluster"
     )]
     HandedOver(String),
     #[error(
@@ -51,24 +53,27 @@ pub(crate) enum Problem {
          there, or if it is gone without having accepted writes, run `etcdctl alarm disarm`"
     )]
     EtcdClaimed,
-    #[error("the promotion has ended, because etcd's alarm was disarmed")]
+    #[error("the promotion was aborted, because etcd's alarm was disarmed")]
     EtcdDisarmed,
     #[error("the standby did not catch up within {} s: {reason}", limit.as_secs())]
     Behind { limit: Duration, reason: String },
     #[error(
-        "this member has not caught up with the source for {0} s; the status of this cluster's leader may tell why"
+        "this member has not caught up with the source for {0} s; the status of this cluster's leader may show the cause"
     )]
     Stalled(u64),
     #[error("the old etcd still runs, and its reads and watches are out of date; stop it")]
     EtcdRuns,
-    #[error("the old source accepts writes too; stop it, or use `keystead standby demote` there")]
+    #[error(
+        "split brain: the old source accepts writes too; stop it, or use `keystead standby demote` there"
+    )]
     TwoPrimaries,
     #[error(
-        "the old source accepts writes too, and was made a primary later; use `keystead standby demote` here, or there"
+        "split brain: the old source accepts writes too, and was made a primary later; use \
+         `keystead standby demote` here, or there"
     )]
     Overruled,
     #[error(
-        "the cluster at {0} has taken over from the old source too, so there are two primaries if it still runs; stop one \
+        "the cluster at {0} has taken over from the old source too, which means split brain if it still runs; stop one \
          of them, and the old source"
     )]
     Sibling(String),
@@ -77,7 +82,7 @@ pub(crate) enum Problem {
          hashkv --cluster`, then start the standby with empty data directories"
     )]
     DataDiffer(i64),
-    #[error("the source's answer is malformed: {0}")]
+    #[error("the source's response is malformed: {0}")]
     Malformed(#[from] prost::DecodeError),
     #[error(transparent)]
     Conflict(#[from] Conflict),

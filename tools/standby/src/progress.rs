@@ -100,7 +100,7 @@ impl Finding {
         let text = problem.map(ToString::to_string);
         match (&self.0, &text) {
             (Some(problem), None) => {
-                info!(problem, "a problem with the standby's source has ended")
+                info!(problem, "a problem with the standby's source is resolved")
             }
             (old, Some(problem)) if *old != text => {
                 warn!(problem, "the standby has a problem with its source")

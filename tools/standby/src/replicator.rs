@@ -19,8 +19,8 @@ use crate::progress::Progress;
 use crate::source::Source;
 use crate::{follow, hand_over, leases, monitor};
 
-/// Follows a source beside a member. The member's configuration needs it before the member starts, so it begins its work
-/// in a second step.
+/// Replicates from a source, running alongside a member. The member's configuration needs the replicator before the
+/// member starts, so creating it and starting it are separate steps.
 pub struct SourceReplicator {
     /// For the feed and its snapshots.
     bulk: Client,
@@ -35,7 +35,7 @@ pub struct Following {
 }
 
 impl SourceReplicator {
-    /// Prepares to follow the source that `options` name, without connecting.
+    /// Prepares to follow the source that `options` specify, without connecting.
     ///
     /// # Errors
     /// An endpoint is not valid.

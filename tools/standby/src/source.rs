@@ -1,4 +1,5 @@
-//! The calls to the source beside its feed: who it is, how far it has come, and how Keystead's writes are stopped.
+//! Calls to the source other than the change feed: reading its identity and position, and stopping the writes of a
+//! Keystead source.
 
 use keystead_client::relay::Relay;
 use keystead_client::{Client, KeyRange, Kind, Range, RangeResult};

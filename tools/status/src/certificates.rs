@@ -1,5 +1,5 @@
-//! The part of the verdict about certificates that end. It reads the members' metrics and this client's own files, so
-//! of etcd's certificates it knows only those that have made a connection fail.
+//! The findings about certificates that have expired or expire soon. It reads the members' metrics and this client's
+//! own files, so of etcd's certificates it knows only those that have made a connection fail.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -13,11 +13,11 @@ use crate::words::{distinct, duration, list};
 const EXPIRY: &str = "keystead_certificate_expiry_timestamp_seconds";
 const START: &str = "keystead_certificate_start_timestamp_seconds";
 
-const RENEW: &str = "keystead cert renew FOLDER   # the folder that keystead init has written";
+const RENEW: &str = "keystead cert renew FOLDER   # the directory created by keystead init";
 /// What a failed handshake says of the member's certificate, and of the client's.
 const ENDED: [&str; 2] = ["has expired on", "certificate as expired"];
 
-/// The warning begins this long before the end, or a third of the certificate's life if that is shorter.
+/// The warning begins this long before expiry, or a third of the certificate's life if that is shorter.
 const NOTICE_SECS: f64 = 30.0 * 86400.0;
 
 struct Certificate<'a> {
@@ -27,7 +27,7 @@ struct Certificate<'a> {
     left_secs: f64,
 }
 
-/// One finding for those that have ended, and one for those that end soon. Each names the one that ends first.
+/// One finding for expired certificates, and one for those that expire soon. Each identifies the earliest expiry.
 pub(crate) fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     let members = cluster.members.iter();
     let mut due = Vec::from_iter(members.flat_map(|member| due_at(member, now_secs)));
@@ -74,8 +74,8 @@ fn finding(certificates: &[Certificate]) -> Option<Finding> {
     let (first, others) = certificates.split_first()?;
     let time = duration(first.left_secs.abs());
     let (tone, when, too) = match first.left_secs <= 0.0 {
-        true => (Tone::Bad, format!("ended {time} ago"), "Also ended"),
-        false => (Tone::Warning, format!("ends in {time}"), "Also ending"),
+        true => (Tone::Bad, format!("expired {time} ago"), "Also expired"),
+        false => (Tone::Warning, format!("expires in {time}"), "Also expiring"),
     };
     let Certificate {
         member,
@@ -83,8 +83,7 @@ fn finding(certificates: &[Certificate]) -> Option<Finding> {
         subject,
         ..
     } = first;
-    let mut advice =
-        format!("Renew {file}: no new connection can use a certificate after its end.");
+    let mut advice = format!("Renew {file}: new connections cannot use an expired certificate.");
     if !others.is_empty() {
         let members = list(distinct(others.iter().map(|it| it.member)));
         advice += &format!(" {too}: {} more on {members}.", others.len());
@@ -94,17 +93,17 @@ fn finding(certificates: &[Certificate]) -> Option<Finding> {
     Some(finding.run(RENEW))
 }
 
-/// Whether an error says that a connection has failed because this side's certificate or the member's has ended.
+/// Whether an error says that a connection has failed because this side's certificate or the member's has expired.
 pub fn tells_of_ended_certificate(message: &str) -> bool {
     message.contains("certificate") && ENDED.iter().any(|words| message.contains(words))
 }
 
-/// The finding for connections that have failed so. No metric tells of these certificates, because none can be read.
+/// The finding for connections that failed because of an expired certificate. Metrics cannot be read in that case.
 pub(crate) fn refusals(failures: &[Error]) -> Option<Finding> {
     let messages = failures.iter().map(|it| it.message.as_str());
     let refused = Vec::from_iter(messages.filter(|it| tells_of_ended_certificate(it)));
     let advice = "Renew it and copy it into place, which needs no restart. If it should be valid, check the clocks.";
-    let finding = Finding::new(Tone::Bad, "A certificate has ended, so connections fail.");
+    let finding = Finding::new(Tone::Bad, "A certificate has expired, so connections fail.");
     let finding = finding.advise(format!("{}\n{advice}", refused.join("\n")));
     (!refused.is_empty()).then(|| finding.run(RENEW))
 }

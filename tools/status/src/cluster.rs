@@ -23,9 +23,9 @@ pub struct Member {
     pub urls: Vec<String>,
     /// Whether it has no vote.
     pub is_learner: bool,
-    /// Whether it answers.
+    /// Whether the member responds.
     pub state: State,
-    /// Its status, if it answers.
+    /// The member's status, if it responds.
     pub status: Option<Status>,
     /// Its metrics, if it serves them at its client URL.
     pub metrics: Option<Metrics>,
@@ -33,16 +33,16 @@ pub struct Member {
     pub lag_entries: Option<u64>,
 }
 
-/// Whether a member answers.
+/// Whether a member responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It answers.
+    /// The member responds.
     Up,
     /// Its peers reach it, and there seems to be no route to it from here.
     Connected,
-    /// Its peers have a connection to it, but it does not answer although others do.
+    /// Its peers have a connection to it, but it does not respond although others do.
     Silent,
-    /// It does not answer, and is not known to have a connection to its peers.
+    /// The member does not respond, and is not known to have a connection to its peers.
     Down,
     /// It was added, and has never run.
     Unstarted,

@@ -22,7 +22,7 @@ pub enum Tone {
     Warning,
     /// Something could not be found out.
     Neutral,
-    /// All is well.
+    /// The cluster is healthy.
     Good,
 }
 
@@ -48,7 +48,7 @@ impl Finding {
 }
 
 impl Tone {
-    /// Its name in JSON and on the page.
+    /// Its name in JSON and in the web UI.
     pub fn name(self) -> &'static str {
         match self {
             Tone::Bad => "bad",

@@ -1,11 +1,11 @@
-//! `keystead status`: asks each member of a Keystead or etcd cluster for its status and its metrics, and says whether the
-//! cluster is well, and if not, what to do. It only reads, and needs no quorum.
+//! `keystead status`: asks each member of a Keystead or etcd cluster for its status and its metrics, and reports
+//! whether the cluster is healthy, and if not, what to do. It only reads, and needs no quorum.
 //!
 //! ```text
 //!   survey ─► cluster, status, metrics ─► verdict, certificates ─► Report
 //! ```
 //!
-//! The page has the same verdict in `server/page/web/model/verdict.js`. `tests/verdicts.json` tests both.
+//! The web UI has the same verdict in `server/page/web/model/verdict.js`. `tests/verdicts.json` tests both.
 
 mod certificates;
 mod cluster;
@@ -36,12 +36,12 @@ pub use words::percent;
 pub struct Report {
     /// The worst one comes first. There is always one.
     pub findings: Vec<Finding>,
-    /// None if no endpoint told its status.
+    /// None if no endpoint returned its status.
     pub cluster: Option<Cluster>,
 }
 
 impl Report {
-    /// Examines the cluster at these endpoints. That no member answers is a finding, and no error.
+    /// Examines the cluster at these endpoints. If no member responds, that is reported as a finding, not as an error.
     ///
     /// # Errors
     /// An endpoint is invalid, or the cluster refuses the user.
@@ -69,7 +69,7 @@ impl Report {
         Ok(Report { findings, cluster })
     }
 
-    /// Whether all is known to be well.
+    /// Whether the cluster is known to be healthy.
     pub fn is_healthy(&self) -> bool {
         self.findings.iter().all(|it| it.tone == Tone::Good)
     }

@@ -13,10 +13,10 @@ use keystead_client::relay::HttpDialler;
 /// The largest answer. etcd's has less than 1 MiB with all histograms.
 const MAX_METRICS_BYTES: usize = 16 << 20;
 
-/// Returns the status and the body of the answer. Follows no redirect, and has no time limit.
+/// Returns the status and the body of the response. Follows no redirect, and has no time limit.
 ///
 /// # Errors
-/// The member cannot be reached, does not speak HTTP/1.1 there, or answers too much.
+/// The member cannot be reached, does not speak HTTP/1.1 there, or sends a response that is too large.
 pub async fn scrape(
     member: &HttpDialler,
 ) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {

@@ -1,9 +1,10 @@
-//! What the status of one member says. Alarms, the cluster's role and disks that hang are texts among its errors.
+//! Parses the status of one member. Alarms, the cluster's role and stalled disks are reported as strings in the errors
+//! of the status response.
 
 /// The status of a member.
 #[derive(Clone, Debug)]
 pub struct Status {
-    /// The answer as it came.
+    /// The unmodified status response.
     pub answer: keystead_client::Status,
     /// The role of its cluster. That of etcd is always primary.
     pub role: Role,
@@ -31,7 +32,7 @@ pub enum Role {
 pub struct Alarm {
     /// `NOSPACE` or `CORRUPT`.
     pub kind: String,
-    /// The member that it names.
+    /// The member id in the alarm.
     pub member: u64,
 }
 

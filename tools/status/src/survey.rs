@@ -1,5 +1,6 @@
 //! Asks the user's endpoints, and then the members that are not among them. It calls no other address than those and the
-//! client URLs of the member list. Members are asked at the same time, so those that hang cost one time limit together.
+//! client URLs of the member list. Members are queried concurrently, so unresponsive ones cost only one timeout in
+//! total.
 
 use futures::future::join_all;
 use keystead_client::relay::HttpDialler;

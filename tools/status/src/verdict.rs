@@ -1,5 +1,5 @@
-//! Says whether a cluster is well, and if not, what to do. It does no I/O. The page's `model/verdict.js` has the same
-//! functions, and `tests/verdicts.json` holds both to the same words.
+//! Determines whether a cluster is healthy, and if not, what to do. It does no I/O. The web UI's `model/verdict.js` has
+//! the same functions, and `tests/verdicts.json` checks that both produce the same text.
 
 use keystead_client::Error;
 
@@ -24,8 +24,9 @@ const FENCE: u64 = 0x6b65_7973;
 
 const STANDBY_STATUS: &str = "keystead standby status";
 const DISARM: &str = "keystead alarm disarm";
-const REGAIN_QUORUM: &str = "An election needs most of the voting members. Start those that are down with their data, and \
-                             check the network between them. A new member cannot join without a quorum.";
+const REGAIN_QUORUM: &str = "An election needs a majority of the voting members. Start those that are down with \
+                             their data, and check the network between them. A new member cannot \
+                             join without a quorum.";
 
 /// The findings at a Unix time, with the worst one first. There is always one.
 pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
@@ -48,7 +49,7 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems
 }
 
-/// The finding if no endpoint has told its status.
+/// The finding if no endpoint has returned its status.
 pub(crate) fn without_status(failures: &[Error]) -> Finding {
     // The status itself needs no leader, but a login does.
     if failures.iter().any(|it| it.message.contains("no leader")) {
@@ -60,12 +61,13 @@ pub(crate) fn without_status(failures: &[Error]) -> Finding {
         advice += &format!("{}: {}\n", failure.endpoint, failure.message);
     }
     advice += "Check that the members run, and that the endpoints and certificates are right.";
-    Finding::new(Bad, "No member answers.").advise(advice)
+    Finding::new(Bad, "No member responds.").advise(advice)
 }
 
 fn all_well(cluster: &Cluster) -> Finding {
     if cluster.members.iter().all(|member| member.is_learner) {
-        let sentence = "This member is a learner, which tells nothing about the other members.";
+        let sentence =
+            "This member is a learner, which does not report the state of the other members.";
         return Finding::new(Neutral, sentence).advise("Ask a voting member.");
     }
     let leader = cluster.name_of(cluster.status.answer.leader);
@@ -75,7 +77,7 @@ fn all_well(cluster: &Cluster) -> Finding {
     };
     let well = match cluster.status.role {
         Role::Standby => "This standby follows its source",
-        _ => "All is well",
+        _ => "The cluster is healthy",
     };
     Finding::new(Good, format!("{well}: {up} and no alarm is raised."))
 }
@@ -93,9 +95,8 @@ fn disks(cluster: &Cluster) -> impl Iterator<Item = Finding> {
 }
 
 fn two_primaries(cluster: &Cluster) -> Option<Finding> {
-    let sentence =
-        "There are two primaries: another cluster with the same history accepts writes too.";
-    let advice = "Stop or demote one of them. The status tells which one has taken over.";
+    let sentence = "Split brain: another cluster with the same history accepts writes too.";
+    let advice = "Stop or demote one of them. The standby status shows which one has taken over.";
     let finding = Finding::new(Bad, sentence).advise(advice);
     (cluster.highest("keystead_standby_two_primaries")? > 0.0).then(|| finding.run(STANDBY_STATUS))
 }
@@ -144,7 +145,8 @@ fn alarms(cluster: &Cluster) -> Vec<Finding> {
     }
     if alarms.iter().any(|alarm| alarm.kind == "NOSPACE") {
         let sentence = "The store or its disk is full (alarm NOSPACE), so puts fail.";
-        let advice = "Delete keys or add space. Then drop the history, shrink the files and disarm the alarm.";
+        let advice =
+            "Delete keys or add space. Then compact the history, defragment and disarm the alarm.";
         found.push(shrink(Finding::new(Bad, sentence).advise(advice), cluster).run(DISARM));
     }
     found
@@ -162,7 +164,8 @@ fn standby(cluster: &Cluster) -> Option<Finding> {
     let finding = match (cluster.status.role, lag_secs) {
         _ if is_stalled => {
             let sentence = "This standby does not follow its source, so it may lack recent writes.";
-            Finding::new(Bad, sentence).advise("The status tells why, and what to do.")
+            Finding::new(Bad, sentence)
+                .advise("The standby status shows the cause and how to fix it.")
         }
         (Role::Primary | Role::Demoted, _) => return None,
         (Role::Loading, _) => {
@@ -222,7 +225,7 @@ fn absence(
     }: &Member,
 ) -> Option<Finding> {
     match state {
-        State::Silent => Some(Finding::new(Warning, format!("{name} does not answer.")).advise(
+        State::Silent => Some(Finding::new(Warning, format!("{name} does not respond.")).advise(
             "It may be frozen or overloaded. Check its process, and the route to its client URL.",
         )),
         State::Unstarted => Some(
@@ -244,7 +247,8 @@ fn space(cluster: &Cluster) -> Option<Finding> {
     if cluster.status.role != Role::Primary {
         return Some(finding.advise("Raise --quota-backend-bytes, or free space at the primary."));
     }
-    let advice = "Delete keys or raise --quota-backend-bytes, or else drop the history and shrink the files.";
+    let advice =
+        "Delete keys or raise --quota-backend-bytes, or else compact the history and defragment.";
     Some(shrink(finding.advise(advice), cluster))
 }
 

@@ -1,5 +1,5 @@
-//! The rendered file. Readers see its old or its new content, never a part. A mark beside it says that a reload is due,
-//! so that a process that ends between the two steps loses no reload.
+//! The rendered file. Readers see its old or its new content, never a part. A marker file in the same directory records
+//! that a reload is pending, so the reload is not lost if the process exits between writing and reloading.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata, Permissions};

@@ -25,7 +25,7 @@ pub enum Error {
         /// What is missing.
         reason: String,
     },
-    /// The cluster did not answer a read, or refused it.
+    /// The cluster did not respond to a read, or refused it.
     #[error("cannot read {keys}: {cause}")]
     Read {
         /// The key or the prefix.

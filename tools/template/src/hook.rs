@@ -13,7 +13,7 @@ use tokio::time::timeout;
 /// A command to run.
 #[derive(Clone, Debug)]
 pub struct Hook {
-    /// The program, which is looked for in `PATH`.
+    /// The executable, which is looked up in `PATH`.
     pub program: OsString,
     /// Its arguments.
     pub arguments: Vec<OsString>,

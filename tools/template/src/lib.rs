@@ -1,4 +1,4 @@
-//! Keeps a file in step with services and keys. It is a client of the cluster, and the command `keystead template` runs
+//! Keeps a file in sync with services and keys. It is a client of the cluster, and the command `keystead template` runs
 //! it.
 //!
 //! ```text
@@ -7,8 +7,9 @@
 //!      └──watches of what was read──► changes::settled
 //! ```
 //!
-//! Every text comes from linearizable reads, and watches only say when to render again. So a cluster that cannot answer
-//! leaves the file as it is. `output` runs the steps in this order, and `language` is what a template can use.
+//! Every text comes from linearizable reads, and watches only say when to render again. The file therefore stays
+//! unchanged while the cluster is unavailable. `output` runs the steps in this order, and `language` is what a template
+//! can use.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[cfg(feature = "failpoints")]

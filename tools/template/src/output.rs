@@ -1,5 +1,5 @@
-//! Renders, writes and reloads: once, or again after each change. It decides which errors end the work, and when the
-//! others are tried again.
+//! Renders, writes and reloads: once, or again after each change. It decides which errors are fatal, and when the
+//! others are retried.
 
 use std::io;
 use std::panic::resume_unwind;

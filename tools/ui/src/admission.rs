@@ -1,4 +1,4 @@
-//! Decides whether a request comes from the user's page. Other users of the machine and the web pages in the user's
+//! Decides whether a request comes from the user's web UI. Other users of the machine and the web pages in the user's
 //! browser can all reach the port.
 //!
 //! The secret is the first part of every path. A cookie would not do: browsers send it to every port of localhost.
@@ -21,9 +21,9 @@ pub(crate) struct Secret(String);
 /// Why a request is not admitted.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Stranger {
-    #[error("keystead ui answers only at 127.0.0.1 and localhost.")]
+    #[error("keystead ui accepts only requests for 127.0.0.1 and localhost.")]
     Host,
-    #[error("keystead ui answers only its own page.")]
+    #[error("keystead ui does not accept cross-origin requests.")]
     Origin,
     #[error("Open the link that keystead ui printed. It changes with every start.")]
     Secret,

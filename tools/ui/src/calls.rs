@@ -1,4 +1,4 @@
-//! The unary calls that the page needs: which they are, which of them change the cluster, and their translation.
+//! The unary calls that the web UI needs: which they are, which of them change the cluster, and their translation.
 
 use bytes::Bytes;
 use http::HeaderValue;

@@ -1,4 +1,5 @@
-//! Names the user whose credentials are lent. The page needs the name to ask which keys that user may read.
+//! Identifies the user whose credentials `keystead ui` adds to requests. The web UI needs the name to ask which keys
+//! that user may read.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! `keystead ui`: serves the page on loopback for any cluster, Keystead or etcd. It translates the page's JSON to gRPC,
-//! so the cluster needs no gateway, and the browser no certificate.
+//! `keystead ui`: serves the web UI on loopback for any cluster, Keystead or etcd. It translates the web UI's JSON to
+//! gRPC, so the cluster needs no gateway, and the browser no certificate.
 //!
 //! ```text
 //!   browser ─► connection ─► admission ─► routes ─┬► keystead_page: the files
@@ -7,8 +7,8 @@
 //!                                                 └► members: status and metrics of one member
 //! ```
 //!
-//! It lends the user's credentials to the page. So it admits only requests with the secret of its link, passes on only
-//! the calls that the page needs, and never takes an address from a request.
+//! It adds the user's credentials to the web UI's requests. It therefore accepts only requests with the secret from its
+//! link, forwards only the calls that the web UI needs, and never takes an address from a request.
 
 mod admission;
 mod calls;
@@ -42,15 +42,15 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What to serve, and where.
 pub struct Options {
-    /// The cluster, the credentials to lend, and the deadline of the page's calls.
+    /// The cluster, the credentials to use, and the deadline of the web UI's calls.
     pub connect: ConnectOptions,
     /// The port on 127.0.0.1. With 0, a free one is chosen.
     pub port: u16,
-    /// Whether the page may change the cluster.
+    /// Whether the web UI may change the cluster.
     pub allows_changes: bool,
 }
 
-/// Why the page cannot be served.
+/// Why the web UI cannot be served.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// No endpoint could be reached, or the password is wrong.
@@ -109,12 +109,13 @@ impl Ui {
         })
     }
 
-    /// The address of the page. Any program on this machine that knows it can use the credentials.
+    /// The URL of the web UI. Any process on this machine that knows it can use the credentials.
     pub fn link(&self) -> &str {
         &self.link
     }
 
-    /// Why the password could not be checked at the start, such as for the lack of a leader. The page keeps trying.
+    /// Why the password could not be checked at startup, for example because there is no leader. The web UI keeps
+    /// retrying.
     pub fn login_failure(&self) -> Option<&Error> {
         self.login_failure.as_ref()
     }

@@ -115,7 +115,7 @@ async fn answering_as(
     }
     let mut last = Refusal::new(
         Code::Unavailable,
-        "the member advertises no address at which keystead ui finds it; add one to --endpoints",
+        "the member advertises no address that keystead ui can reach; add one to --endpoints",
     );
     while let Some((answer, endpoint)) = answers.next().await {
         match answer {

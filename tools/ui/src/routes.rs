@@ -1,4 +1,4 @@
-//! Answers one HTTP request by its path. Every request passes [`Secret::admit`] before anything else is done with it.
+//! Routes one HTTP request by its path. Every request passes [`Secret::admit`] before anything else is done with it.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(crate) struct Routes {
     pub secret: Secret,
     pub allows_changes: bool,
     pub lent: Option<Lent>,
-    /// The time limit of the page's calls.
+    /// The timeout of the web UI's calls.
     pub deadline: Duration,
     /// Fails over between the user's endpoints.
     pub client: Client,
@@ -38,7 +38,7 @@ pub(crate) struct Routes {
 /// The extension of an answer after which the connection is a WebSocket for watches.
 #[derive(Clone)]
 pub(crate) struct WatchAccepted {
-    /// The page's own token.
+    /// The web UI's own auth token.
     pub token: Option<HeaderValue>,
 }
 

@@ -1,5 +1,5 @@
-//! Passes the watches of one WebSocket to one gRPC stream. When either ends, so does the other. The page then opens a
-//! new WebSocket, whose stream goes to an endpoint that works, and resumes its watches.
+//! Passes the watches of one WebSocket to one gRPC stream. When either closes, so does the other. The web UI then opens
+//! a new WebSocket, whose stream goes to an endpoint that works, and resumes its watches.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ async fn relay(
         }
     }
     let message =
-        format!("the member has answered none of the last {MAX_UNANSWERED} watch requests");
+        format!("the member has responded to none of the last {MAX_UNANSWERED} watch requests");
     Err(Refusal::new(Code::ResourceExhausted, message))
 }
 

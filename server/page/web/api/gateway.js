@@ -4,19 +4,21 @@ import { session } from "./session.js";
 
 /** @import { Answers, Context } from "./wire.d.ts" */
 
-/** The longest wait for an answer, unless the context has a limit. A server gives up on a write after seven seconds. */
+/**
+ * The longest wait for a response, unless the context has a limit. A server gives up on a write after seven seconds.
+ */
 let timeoutMs = 15_000;
 
-/** The page waits this much longer than `keystead ui`, whose error names the cause. */
+/** The web UI waits this much longer than `keystead ui`, whose error includes the cause. */
 const TIMEOUT_MARGIN_MS = 1000;
 
-/** The message of all calls once the secret in the page's address is no longer valid. */
+/** The message of all calls once the secret in the web UI's address is no longer valid. */
 export const LINK_EXPIRED = "keystead ui was restarted, so open the new link that it printed";
 
-/** The largest answer that the page reads. */
+/** The largest response that the web UI reads. */
 const MAX_ANSWER_BYTES = 32 * 1024 * 1024;
 
-/** Browsers open six connections to a host. One list of calls leaves some of them to the rest of the page. */
+/** Browsers open six connections to a host. One list of calls leaves some of them to the rest of the web UI. */
 const PARALLEL_CALLS = 3;
 
 /** A call that failed. */
@@ -138,7 +140,7 @@ export async function fetchText(url, signal, init) {
     if (error instanceof CallError) throw error;
     throw new CallError(
       "unavailable",
-      limited.aborted ? "the server did not answer in time" : "the server cannot be reached",
+      limited.aborted ? "the server did not respond in time" : "the server cannot be reached",
     );
   }
 }
@@ -152,7 +154,7 @@ async function readBody({ body }) {
     text += chunk.value;
     if (text.length > MAX_ANSWER_BYTES) {
       await reader.cancel();
-      throw new CallError("too large", "the answer is too large for this page; use the command line");
+      throw new CallError("too large", "the response is too large for the web UI; use the command line");
     }
   }
   return text;
@@ -166,12 +168,12 @@ function refusal(status, body) {
   if (body.startsWith("CommonName of client")) {
     return new CallError(
       "refused",
-      "this member takes no client certificates from browsers; run `keystead ui` instead",
+      "this member does not accept client certificates from browsers; run `keystead ui` instead",
     );
   }
   if (body.startsWith("Open the link that keystead ui printed")) return new CallError("unavailable", LINK_EXPIRED);
   const told = body.startsWith("{") ? /** @type {{ message?: string }} */ (parse(body)).message : undefined;
-  const message = told?.replace(/^etcdserver: (mvcc: )?/, "") ?? `the server answered with HTTP status ${status}`;
+  const message = told?.replace(/^etcdserver: (mvcc: )?/, "") ?? `the server responded with HTTP status ${status}`;
   if (/user name is empty|invalid auth token|revision of auth store is old/.test(message)) {
     return new CallError("login", message);
   }
@@ -195,6 +197,6 @@ function parse(text) {
   try {
     return JSON.parse(text);
   } catch {
-    throw new CallError("unavailable", "the answer is not JSON; a proxy may have sent it");
+    throw new CallError("unavailable", "the response is not JSON; a proxy may have sent it");
   }
 }

@@ -90,7 +90,7 @@ export async function replay(key, revision, signal, take) {
 }
 
 /**
- * Passes on the answers until `isLast` returns true or the signal aborts.
+ * Forwards the responses until `isLast` returns true or the signal aborts.
  * @param {WatchSocket} socket
  * @param {AbortSignal} signal
  * @param {(...answer: Parameters<Listener["answer"]>) => boolean} isLast

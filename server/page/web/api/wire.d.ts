@@ -1,4 +1,4 @@
-// The answers of etcd's JSON gateway, as far as the page reads them. Bytes are base64, 64-bit integers are decimal
+// The responses of etcd's JSON gateway, as far as the web UI reads them. Bytes are base64, 64-bit integers are decimal
 // strings, and a field with its default value is missing.
 
 export interface Header {
@@ -92,7 +92,7 @@ export interface Change {
   };
 }
 
-/** The answer for each path below `/v3/`. */
+/** The response for each path below `/v3/`. */
 export interface Answers {
   "kv/range": RangeResponse;
   "kv/txn": {
@@ -132,7 +132,7 @@ export interface Answers {
   "auth/role/get": { perm?: { permType?: "READ" | "WRITE" | "READWRITE"; key?: string; range_end?: string }[] };
 }
 
-/** What the server of the page says about itself in `context.json`. */
+/** What the server of the web UI says about itself in `context.json`. */
 export interface Context {
   /** A member, or the command `keystead ui`. */
   server: "member" | "command";
@@ -142,6 +142,6 @@ export interface Context {
   lent: { by: "password" | "certificate"; user: string | null } | null;
   /** The time limit of a call, if the user chooses it. */
   timeout_ms: number | null;
-  /** The other members that the content security policy lets the page call. */
+  /** The other members that the content security policy lets the web UI call. */
   origins?: string[];
 }

@@ -1,4 +1,4 @@
-// Keys and values are bytes. The page holds them as strings with one character for each byte, as `atob` returns them,
+// Keys and values are bytes. The web UI holds them as strings with one character for each byte, as `atob` returns them,
 // so that `<` orders keys as the server does. This file converts between them and text.
 
 /** @typedef {string} Bytes */

@@ -1,5 +1,5 @@
 // Recognises the values of Kubernetes' API server: protobuf for built-in kinds, JSON for custom resources, and
-// encrypted ones. The page has no schemas of the kinds, so most fields of a protobuf object keep their numbers.
+// encrypted ones. The web UI has no schemas of the kinds, so most fields of a protobuf object keep their numbers.
 
 import { printable, toText } from "./bytes.js";
 import { JsonNumber, JsonObject } from "./json.js";

@@ -1,5 +1,5 @@
 // Finds out who the user is, and which keys they may read. The server refuses a range that is readable only in part,
-// so every read of the page is cut to these ranges.
+// so every read of the web UI is cut to these ranges.
 
 import { call, callEach, ignore, readContext } from "../api/gateway.js";
 import { checkReadable } from "../api/kv.js";

@@ -25,12 +25,12 @@ export function* certificates({ members }, nowSecs) {
     const time = duration(Math.abs(first.leftSecs));
     const holders = list(new Set(others.map(({ member }) => member)));
     const more =
-      others.length > 0 ? ` Also ${hasEnded ? "ended" : "ending"}: ${others.length} more on ${holders}.` : "";
+      others.length > 0 ? ` Also ${hasEnded ? "expired" : "expiring"}: ${others.length} more on ${holders}.` : "";
     yield {
       tone: hasEnded ? "bad" : "warning",
-      sentence: `The certificate ${first.subject} on ${first.member} ${hasEnded ? `ended ${time} ago` : `ends in ${time}`}.`,
-      advice: `Renew ${first.file}: no new connection can use a certificate after its end.${more}`,
-      commands: ["keystead cert renew FOLDER   # the folder that keystead init has written"],
+      sentence: `The certificate ${first.subject} on ${first.member} ${hasEnded ? `expired ${time} ago` : `expires in ${time}`}.`,
+      advice: `Renew ${first.file}: new connections cannot use an expired certificate.${more}`,
+      commands: ["keystead cert renew FOLDER   # the directory created by keystead init"],
     };
   }
 }

@@ -19,7 +19,7 @@ import { watch } from "../api/watch.js";
  * @property {bigint} revision
  */
 
-/** The changes of a prefix that the page lists, and those of a lock that it searches. */
+/** The changes of a prefix that the web UI lists, and those of a lock that it searches. */
 const LISTED = 100;
 
 /** Nothing changes by waiting: an etcd stays one, and so does the time at which a client got its lock. */

@@ -18,7 +18,8 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
  * @property {string[]} urls
  * @property {boolean} isLearner
  * @property {"asking" | "up" | "connected" | "silent" | "down" | "unstarted" | "unknown"} state A member that does not
- *   answer the page while its peers reach it is `connected`, or `silent` if the page should be able to reach it too.
+ *   respond to the web UI while its peers reach it is `connected`, or `silent` if the web UI should be able to reach it
+ *   too.
  * @property {Status | undefined} [status]
  * @property {Metrics | undefined} [metrics]
  * @property {number | undefined} [metricsTimeMs] When they were read.
@@ -26,15 +27,15 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
  */
 /**
  * @typedef {object} Cluster
- * @property {Status} status Of the member that answers the page.
+ * @property {Status} status Of the member that serves the web UI.
  * @property {Member[]} members
  * @property {Metrics | undefined} metrics Of that member too.
- * @property {boolean} isComplete False while the first answers are awaited.
+ * @property {boolean} isComplete False while the first responses are awaited.
  * @property {{ usedBytes: number, fileBytes: number, countedBytes: number, quotaBytes: number }} space Of the fullest
  *   member. The quota is 0 or less if there is none.
  */
 
-/** Only the metrics of the member that answers the page feed its charts, so the others are read less often. */
+/** Only the metrics of the member that serves the web UI feed its charts, so the others are read less often. */
 const OTHER_METRICS_POLL_MS = 10_000;
 
 /**
@@ -128,7 +129,7 @@ async function ask(context, member, before, signal) {
 }
 
 /**
- * The addresses of a member that the content security policy lets the page call.
+ * The addresses of a member that the content security policy lets the web UI call.
  * @param {Context} context
  * @param {Member} member
  */
@@ -154,7 +155,7 @@ function answering(member, status) {
 }
 
 /**
- * Decides about a member that did not answer. The browser may only lack a route to it, so its peers' view counts.
+ * Decides about a member that did not respond. The browser may only lack a route to it, so its peers' view counts.
  * @param {Context} context
  * @param {bigint} id
  * @param {Status} own

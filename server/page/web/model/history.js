@@ -20,7 +20,7 @@ import { replay, watch } from "../api/watch.js";
  * @property {bigint} revision
  */
 
-/** The most history that the page holds. */
+/** The most history that the web UI holds. */
 const KEPT = { versions: 200, bytes: 16 * 1024 * 1024 };
 
 /**

@@ -1,4 +1,4 @@
-// Who loads the cluster: each member tells the counts of its last seconds, and this file adds them up as rates.
+// Who loads the cluster: each member reports the counts of its last seconds, and this file adds them up as rates.
 
 import { failedAs, post } from "../api/gateway.js";
 import { session } from "../api/session.js";

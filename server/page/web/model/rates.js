@@ -1,5 +1,5 @@
 // The recent rates and latencies of one member, from the differences between its metrics. Servers keep no history, so
-// this one begins when the page first shows the cluster.
+// this one begins when the web UI first shows the cluster.
 
 /** @import { Metrics } from "../formats/prometheus.js" */
 /**

@@ -1,4 +1,4 @@
-// The status of the member that answers the page. Polling it also shows whether the connection works.
+// The status of the member that serves the web UI. Polling it also shows whether the connection works.
 
 import { call, CallError, failedAs, fetchText, ignore } from "../api/gateway.js";
 import { closeWatches } from "../api/watch.js";

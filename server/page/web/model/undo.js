@@ -15,7 +15,7 @@ import { readKeys, readRange } from "../api/kv.js";
  * @property {bigint} modRevision What it has now; 0 if it does not exist.
  */
 
-/** The page undoes a revision in one transaction, and servers allow 128 operations by default. */
+/** The web UI undoes a revision in one transaction, and servers allow 128 operations by default. */
 export const MAX_KEYS = 100;
 
 /**

@@ -1,4 +1,4 @@
-// Measures which children of a prefix take the space, where no member does. etcd's API tells the size of a value only
+// Measures which children of a prefix take the space, where no member does. etcd's API returns the size of a value only
 // by sending it, so this reads all current values. Their history is not counted.
 
 import { Pager } from "../api/pager.js";

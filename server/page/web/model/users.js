@@ -28,7 +28,7 @@ export function accountsSource(self) {
   return {
     async load({ signal, previous }) {
       if (!(await reachesLeader(signal)))
-        throw new CallError("unavailable", "only the leader of the primary cluster tells the users");
+        throw new CallError("unavailable", "only the leader of the primary cluster reports the users");
       const status = await call("auth/status", {}, signal).catch(ignore("denied"));
       const [isEnabled, revision] = [status ? (status.enabled ?? false) : true, status?.authRevision];
       if (revision && previous?.revision === revision) return { ...previous, isEnabled };

@@ -1,6 +1,6 @@
 // Says in one sentence whether a cluster is well, and if not, what to do. `keystead status` has the same verdict in
 // `tools/status/src/verdict.rs`, and `tools/status/tests/verdicts.json` holds both to the same words. Only the warning
-// about slow syncs is the page's alone, because it needs several samples.
+// about slow syncs is the web UI's alone, because it needs several samples.
 
 import { count, duration, hexId, latency, list, percent } from "../formats/units.js";
 import { certificates } from "./certificates.js";
@@ -10,7 +10,7 @@ import { releaseOf } from "./cluster.js";
 /** @import { Finding } from "./finding.d.ts" */
 /** @import { Rates } from "./rates.js" */
 
-/** The share of the quota from which the page warns. */
+/** The share of the quota from which the web UI warns. */
 export const NEARLY_FULL = 0.8;
 
 /** At this distance between committed and applied entries, etcd refuses writes. */
@@ -19,7 +19,7 @@ export const FAR_BEHIND_ENTRIES = 5000;
 /** The lag of a standby from which the alert rule of the manual fires. */
 const FAR_BEHIND_SECS = 30;
 
-/** etcd's own alert for slow syncs begins here. The page warns after this many such samples in a row. */
+/** etcd's own alert for slow syncs begins here. The web UI warns after this many such samples in a row. */
 const SLOW_SYNC = { secs: 0.5, samples: 3 };
 
 /** The upper half of the member id in the alarms with which a promoted standby stops etcd. */
@@ -29,7 +29,7 @@ const STANDBY_STATUS = ["keystead standby status"];
 
 /** What to do without a leader. */
 export const REGAIN_QUORUM =
-  "An election needs most of the voting members. Start those that are down with their data, and check the network between them. A new member cannot join without a quorum.";
+  "An election needs a majority of the voting members. Start those that are down with their data, and check the network between them. A new member cannot join without a quorum.";
 
 /** From the worst to the best. */
 const TONES = ["bad", "warning", "neutral", "good"];
@@ -63,15 +63,16 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
  */
 function allWell({ members, status, isComplete }) {
   if (members.every(({ isLearner }) => isLearner)) {
-    const sentence = "This member is a learner, which tells nothing about the other members.";
+    const sentence = "This member is a learner, which does not report the state of the other members.";
     return { tone: "neutral", sentence, advice: "Ask a voting member." };
   }
   const leader = nameOf(members, status.leader);
   const unsure = members.filter(({ state }) => state === "asking" || state === "unknown");
-  if (unsure.length > 0) return { tone: "neutral", sentence: `${leader} leads; no word yet from ${listed(unsure)}.` };
+  if (unsure.length > 0)
+    return { tone: "neutral", sentence: `${leader} leads; waiting for a response from ${listed(unsure)}.` };
   if (!isComplete) return { tone: "neutral", sentence: `${leader} leads; its metrics are being read.` };
   const up = members.length === 1 ? "the only member is up" : `all ${members.length} members are up, ${leader} leads`;
-  const well = status.role === "standby" ? "This standby follows its source" : "All is well";
+  const well = status.role === "standby" ? "This standby follows its source" : "The cluster is healthy";
   return { tone: "good", sentence: `${well}: ${up} and no alarm is raised.` };
 }
 
@@ -83,8 +84,8 @@ function* twoPrimaries({ members }) {
   if (!highest(members, "keystead_standby_two_primaries")) return;
   yield {
     tone: "bad",
-    sentence: "There are two primaries: another cluster with the same history accepts writes too.",
-    advice: "Stop or demote one of them. The status tells which one has taken over.",
+    sentence: "Split brain: another cluster with the same history accepts writes too.",
+    advice: "Stop or demote one of them. The standby status shows which one has taken over.",
     commands: STANDBY_STATUS,
   };
 }
@@ -102,7 +103,7 @@ function* standby({ members, status: { role }, isComplete }) {
   }
   if (highest(members, "keystead_standby_stalled")) {
     const sentence = "This standby does not follow its source, so it may lack recent writes.";
-    yield { tone: "bad", sentence, advice: "The status tells why, and what to do.", commands };
+    yield { tone: "bad", sentence, advice: "The standby status shows the cause and how to fix it.", commands };
   } else if (role === "loading") {
     yield { tone: "warning", sentence: "This standby is loading a snapshot of its source.", commands };
   } else if (role === "standby" && lagSecs === undefined && isComplete) {
@@ -180,7 +181,7 @@ function* alarms({ members, status }) {
     yield {
       tone: "bad",
       sentence: "The store or its disk is full (alarm NOSPACE), so puts fail.",
-      advice: "Delete keys or add space. Then drop the history, shrink the files and disarm the alarm.",
+      advice: "Delete keys or add space. Then compact the history, defragment and disarm the alarm.",
       commands: [...shrink(status.revision), "keystead alarm disarm"],
     };
   }
@@ -214,7 +215,7 @@ function* availability({ members, status }) {
   for (const { name } of members.filter(({ state }) => state === "silent")) {
     yield {
       tone: "warning",
-      sentence: `${name} does not answer.`,
+      sentence: `${name} does not respond.`,
       advice: "It may be frozen or overloaded. Check its process, and the route to its client URL.",
     };
   }
@@ -242,7 +243,7 @@ function* space({ space: { countedBytes, quotaBytes }, status }) {
   yield {
     tone: "warning",
     sentence,
-    advice: "Delete keys or raise --quota-backend-bytes, or else drop the history and shrink the files.",
+    advice: "Delete keys or raise --quota-backend-bytes, or else compact the history and defragment.",
     commands: shrink(status.revision),
   };
 }
@@ -266,7 +267,7 @@ function* speed({ members, status }, rates) {
     yield {
       tone: "warning",
       sentence: `The disk of ${nameOf(members, status.member)} takes ${latency(Math.min(...syncs))} to sync.`,
-      advice: "Give the member a faster disk, or one that no other program writes to.",
+      advice: "Give the member a faster disk, or one that no other application writes to.",
     };
   }
 }

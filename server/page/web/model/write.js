@@ -11,7 +11,7 @@ export class Write {
   hasConflict = false;
   #expectedLease;
   /**
-   * The value of the last attempt that got no answer.
+   * The value of the last attempt that got no response.
    * @type {Bytes | undefined}
    */
   #unanswered;
@@ -46,7 +46,8 @@ export class Write {
   get leaseWarning() {
     const lease = this.base?.lease ?? 0n;
     if (lease === this.#expectedLease) return undefined;
-    if (lease !== 0n) return `The key now has the lease ${hexId(lease)}. Your value is deleted when that lease ends.`;
-    return `The key had the lease ${hexId(this.#expectedLease)}. Your value gets none, and stays until it is deleted.`;
+    if (lease !== 0n)
+      return `The key now has the lease ${hexId(lease)}. Your value is deleted when that lease expires.`;
+    return `The key had the lease ${hexId(this.#expectedLease)}. Your value will have no lease, and stays until it is deleted.`;
   }
 }

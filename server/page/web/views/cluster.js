@@ -30,7 +30,7 @@ export function clusterView({ context, readable, isLimited }) {
     outdated: KEY_COUNT_POLL_MS,
   });
   /** @type {Finding} */
-  const unknown = { tone: "neutral", sentence: "The state of the cluster is unknown. This is how it last was." };
+  const unknown = { tone: "neutral", sentence: "The state of the cluster is unknown. This is its last known state." };
   return [
     heading("Cluster", live.value && summary(live.value)),
     loaded(live, (cluster) => [
@@ -134,7 +134,7 @@ function state(member) {
     asking: badge("neutral", "Asking…"),
     up: badge("good", "Up"),
     connected: [badge("good", "Up"), unreachable],
-    silent: badge("warning", "No answer"),
+    silent: badge("warning", "No response"),
     down: badge("bad", "Down"),
     unstarted: badge("warning", "Not started"),
     unknown: [badge("neutral", "Unknown"), unreachable],

@@ -1,4 +1,4 @@
-// Leases with their keys: a page of all of them, or the one that the address names.
+// Leases with their keys: a page of all of them, or the one that the URL specifies.
 
 import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
@@ -23,7 +23,11 @@ const NO_TIMES = "Only the leader of the primary cluster knows how long a lease 
 export function leasesView({ readable }) {
   const { id, page } = route().query;
   return [
-    heading("Leases", "A key with a lease ends when its client stops renewing it.", searchField("id", "Find by id")),
+    heading(
+      "Leases",
+      "A key with a lease expires when its client stops renewing the lease.",
+      searchField("id", "Find by id"),
+    ),
     id ? oneLease(id.trim()) : allLeases(readable, Math.max(1, Math.trunc(Number(page)) || 1) - 1),
   ];
 }
@@ -72,7 +76,7 @@ function allLeases(readable, wanted) {
 /** @param {string} text */
 function oneLease(text) {
   if (!/^[0-9a-f]{1,16}$/i.test(text))
-    return empty("search", "This is no lease id", "An id has up to 16 hexadecimal digits.");
+    return empty("search", "This is not a valid lease id", "An id has up to 16 hexadecimal digits.");
   const id = BigInt.asIntN(64, BigInt(`0x${text}`));
   return [
     loaded(follow(`lease ${id}`, leaseSource(id)), ({ lease, isKnown }) => {

@@ -72,7 +72,7 @@ function card({ name, type, holders, waiters, obstacles }) {
         "warning",
         "The key ",
         keyLink(key, printable(key)),
-        " belongs to no client of this lock, but younger clients wait for it.",
+        " belongs to no client of this lock, but clients that arrived later wait for it.",
       ),
     ),
     firstOf(queue, "client", (shown) =>
@@ -81,7 +81,7 @@ function card({ name, type, holders, waiters, obstacles }) {
           title: "Place",
           cell: ({ place, entry }) => {
             if (place) return h("span.muted", `Waiting, no. ${place}`);
-            return isHandoverLease(entry.lease) ? badge("warning", "Letting go") : badge("good", holds);
+            return isHandoverLease(entry.lease) ? badge("warning", "Releasing") : badge("good", holds);
           },
         },
         { title: "Client", cell: client },

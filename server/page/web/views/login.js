@@ -19,7 +19,7 @@ export function loginView() {
   const reason =
     session.challenge === "expired"
       ? "Your login has expired. Log in again to continue."
-      : "This cluster asks for a login.";
+      : "This cluster requires a login.";
   return h(
     "main.login",
     h(

@@ -36,7 +36,7 @@ export function codeOf(view) {
   return follow(`code of ${view.id}`, {
     load: ({ signal }) =>
       view.load().catch(async (/** @type {unknown} */ error) => {
-        // A browser may remember a failed import until the page is reloaded. That must wait until the server answers.
+        // A browser may remember a failed import until the page is reloaded. That must wait until the server responds.
         await readContext(signal);
         if (performance.now() > MIN_RELOAD_AGE_MS) location.reload();
         throw error;

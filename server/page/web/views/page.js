@@ -132,7 +132,7 @@ function banner({ value, error }, view) {
 }
 
 /**
- * What the reader of any view must know about the member that answers.
+ * What the reader of any view must know about the member that serves the web UI.
  * @param {Status} status
  * @returns {[Tone, string] | undefined}
  */
@@ -142,6 +142,8 @@ function caveat({ leader, alarms: [alarm], role, isLearner }) {
   if (role === "demoted") return ["warning", "This cluster is demoted, and serves no data."];
   if (role === "loading") return ["warning", "This standby is loading a snapshot, and serves no data yet."];
   if (role === "standby")
-    return ["warning", "This is a standby: its data may be behind its source, and it takes no changes."];
-  return isLearner ? ["warning", "This member is a learner, which takes no changes and shows little."] : undefined;
+    return ["warning", "This is a standby: its data may be behind its source, and it does not accept writes."];
+  return isLearner
+    ? ["warning", "This member is a learner, which does not accept writes and serves only limited data."]
+    : undefined;
 }

@@ -22,7 +22,9 @@ export function confirmRelease(holder) {
   const oninput = (/** @type {{ target: HTMLInputElement }} */ { target }) => (typed = target.value);
   const run = async () => {
     const secs = await takeAway(holder, Number(typed));
-    return secs === undefined ? "The holder has let go already." : `The holder has ${duration(secs)} to let go.`;
+    return secs === undefined
+      ? "The holder has already released the lock."
+      : `The holder has ${duration(secs)} to release the lock.`;
   };
   void read();
   openDialog(() => {
@@ -32,21 +34,27 @@ export function confirmRelease(holder) {
       const body = notice("bad", `The holder's lease could not be read: ${ttlSecs.message}.`);
       return { title, body, action: { label: "Read again", run: () => read().then(() => undefined) } };
     }
-    if (ttlSecs === 0) return { title, body: h("p", "The holder's lease has ended already.") };
+    if (ttlSecs === 0) return { title, body: h("p", "The holder's lease has already expired or been revoked.") };
     return {
       title,
       body: [
-        h("p", "The holder is told to stop. The next client starts when it has let go, or when its time is up."),
+        h(
+          "p",
+          "The holder is notified to stop. The next client acquires the lock when the holder releases it, or when the grace period expires.",
+        ),
         h(
           "label.field",
-          "Seconds to let go",
+          "Grace period in seconds",
           h("input", { value: typed, oninput, inputmode: "numeric", required: true }),
         ),
         Number(typed) < ttlSecs &&
-          notice("warning", `A holder that is cut off needs up to ${duration(ttlSecs)} to notice.`),
-        h("p.footnote", "Other libraries than Keystead's are not told. They lose the lock when the time is up."),
+          notice("warning", `A disconnected holder needs up to ${duration(ttlSecs)} to notice.`),
+        h(
+          "p.footnote",
+          "Only Keystead's client libraries are notified. Other clients lose the lock when the grace period expires.",
+        ),
       ],
-      action: { label: "Tell the holder", isDangerous: true, isDisabled: !/^[1-9]\d{0,8}$/.test(typed), run },
+      action: { label: "Notify the holder", isDangerous: true, isDisabled: !/^[1-9]\d{0,8}$/.test(typed), run },
     };
   });
 }

@@ -66,7 +66,7 @@ function leftOut({ member, cause }) {
   const why = {
     unsupported: "its release does not count them. Upgrade it.",
     denied: "it refuses this user.",
-    unreachable: "it does not answer this page. If it runs, keystead top or keystead ui may reach it.",
+    unreachable: "it does not respond to the web UI. If it runs, keystead top or keystead ui may reach it.",
   };
   return notice("warning", `The clients of ${member.name} are left out: ${why[cause]}`);
 }
@@ -151,7 +151,10 @@ function disconnectButton(client) {
     openDialog(() => ({
       title: "Disconnect a client",
       body: [
-        h("p", `This closes all connections from ${addressOf(client.name)}${which}, and ends their calls and watches.`),
+        h(
+          "p",
+          `This closes all connections from ${addressOf(client.name)}${which}, and cancels their calls and watches.`,
+        ),
         h("p.footnote", "Most clients connect again at once. To keep one out, delete its user."),
       ],
       action: { label: "Close connections", isDangerous: true, run },
@@ -195,7 +198,9 @@ function space() {
     { "aria-label": "Space" },
     h("header", h("h2", "What fills the store")),
     loaded(follow("space ", spaceSource("")), (value) =>
-      value ? spaceReport("", value) : h("p.footnote", "The member that answers this page is too old to measure it."),
+      value
+        ? spaceReport("", value)
+        : h("p.footnote", "The member that serves the web UI runs a release that cannot measure it."),
     ),
   );
 }

@@ -16,7 +16,7 @@ export function changeTime(author) {
 export function authorName(author) {
   if (!author) return blank();
   const { cause, user, address } = author;
-  if (cause === "LEASE_EXPIRED") return h("span.muted", "the end of its lease");
+  if (cause === "LEASE_EXPIRED") return h("span.muted", "the expiry of its lease");
   if (cause === "LOAD") return h("span.muted", "a copy from the source");
   return h(
     "span",

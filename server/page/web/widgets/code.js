@@ -11,7 +11,7 @@ import { masked } from "./secret.js";
 /** @import { Format } from "../formats/value.js" */
 /** @typedef {{ key: Bytes, value: Bytes }} Entry */
 
-/** More would make the page slow. A history has many differences, so each of them gets less. */
+/** More would make the web UI slow. A history has many differences, so each of them gets less. */
 const SHOWN = { valueLines: 3000, diffLines: 200, diffWidth: 1000, characters: 200_000 };
 
 const QUOTED = /"[^"\\]*(?:\\.[^"\\]*)*"/.source;

@@ -62,7 +62,7 @@ export function limitedView({ isLimited }, things) {
  */
 export function loaded({ value, error }, draw) {
   if (value === undefined) return error ? failure(error) : h("p.loading", "Loading…");
-  // The banner of the page reports a lost connection once for all data.
+  // The banner of the web UI reports a lost connection once for all data.
   return [error && !failedAs(error, "unavailable") && failure(error), draw(value)];
 }
 
@@ -71,7 +71,7 @@ export function failure(error) {
   if (failedAs(error, "denied")) return notice("warning", `This user may not see this: ${error.message}.`);
   if (failedAs(error, "compacted")) return notice("warning", "This revision has been compacted.");
   if (failedAs(error, "role")) return notice("neutral", "Only a voting member of the primary cluster shows this.");
-  return notice("warning", `This could not be read: ${error.message}. The page keeps trying.`);
+  return notice("warning", `This could not be read: ${error.message}. The web UI keeps retrying.`);
 }
 
 /**

@@ -1,4 +1,4 @@
-// Light or dark. The page follows the system until the user chooses the other one.
+// Light or dark. The web UI follows the system until the user chooses the other one.
 
 import { h } from "../dom/element.js";
 import { icon } from "./icon.js";

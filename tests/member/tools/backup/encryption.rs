@@ -50,16 +50,16 @@ async fn a_recorder_needs_no_private_key_and_a_restore_needs_any_one() {
     for flags in [&[][..], &[next.1.as_str()]] {
         assert_says(
             &place.restore_file(flags).expect_err("no key fits"),
-            "give --identity",
+            "use --identity",
         );
-        assert_says(&errors(&place.run("verify", flags)), "give --identity");
+        assert_says(&errors(&place.run("verify", flags)), "use --identity");
     }
     assert!(place.run("verify", &[&ann.1]).status.success());
     assert_eq!(keys(&mut place.restored(&[&bob.1]).await).await, "a b");
 
     let endpoints = format!("--endpoints={}", source.address());
     for (flags, reason) in [
-        (vec![], "is encrypted: give --encrypt-to"),
+        (vec![], "is encrypted: specify --encrypt-to"),
         (
             vec![ann.0.as_str(), &next.0],
             "the recipients cannot be used",

@@ -57,7 +57,7 @@ async fn a_recorder_follows_a_planned_promotion_or_says_that_it_cannot() {
 
         staying
             .process
-            .logs("no endpoint leads to the primary")
+            .logs("no endpoint belongs to the current primary")
             .await;
         staying.reports("lag_seconds", |it| it > 3.0).await;
     }
@@ -80,7 +80,7 @@ async fn a_recorder_follows_a_forced_promotion_and_does_not_go_back() {
     write(&source, "stale").await;
     drop(recorder);
     let recorder = place.record_at(&endpoints, &["--command-timeout=2s"]).await;
-    recorder.process.logs("was succeeded by timeline").await;
+    recorder.process.logs("was superseded by timeline").await;
     recorder.reports("lag_seconds", |it| it > 2.0).await;
     assert_eq!(recorder.metric("revision").await, last as f64);
     assert_eq!(keys(&mut place.restored(&[]).await).await, "new old");
@@ -131,7 +131,7 @@ async fn keep_apart(kind: Kind) {
     let first = place.recording(&clusters[0], &[]).await;
     let mut second = place.record(&clusters[1..], &[]).await;
     assert!(!second.process.ended().await.success());
-    assert_says(&second.process.log(), "another recorder writes to");
+    assert_says(&second.process.log(), "another backup agent writes to");
     assert_says(&place.restore_file(&[]).expect("restored"), "Saved 1 keys");
 
     // Without the first recorder, the second cluster may be the first one's replacement.

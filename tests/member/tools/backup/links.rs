@@ -115,7 +115,7 @@ fn an_error_names_its_cause_and_only_tls_needs_authorities() {
     for (endpoint, bundle, expected) in [
         (&closed, "", "Connection refused"),
         (&plain, "", "has no backup"),
-        (&tls, "", "no certificate can be checked"),
+        (&tls, "", "cannot verify server certificates"),
         (&tls, other.ca.as_str(), "invalid peer certificate"),
         (&tls, authority.ca.as_str(), "has no backup"),
         (&tls, issued.key.as_str(), "AWS_CA_BUNDLE cannot be used"),

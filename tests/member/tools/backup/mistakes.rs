@@ -88,11 +88,14 @@ fn a_place_without_a_backup_is_refused() {
         (place.dir.path().display().to_string(), "has no backup"),
         (
             "ftp://127.0.0.1/backup".to_owned(),
-            "is no place for a backup",
+            "is not a valid backup location",
         ),
-        ("file://relative".to_owned(), "is no place for a backup"),
-        ("s3:/bucket".to_owned(), "is no place for a backup"),
-        ("gs:bucket".to_owned(), "is no place for a backup"),
+        (
+            "file://relative".to_owned(),
+            "is not a valid backup location",
+        ),
+        ("s3:/bucket".to_owned(), "is not a valid backup location"),
+        ("gs:bucket".to_owned(), "is not a valid backup location"),
         (
             "az://container".to_owned(),
             "there are no credentials for Azure",
@@ -101,7 +104,7 @@ fn a_place_without_a_backup_is_refused() {
             "gs://bucket".to_owned(),
             "there are no credentials for Google",
         ),
-        ("s3:///prefix".to_owned(), "is no place for a backup"),
+        ("s3:///prefix".to_owned(), "is not a valid backup location"),
         (
             "s3://bucket/prefix".to_owned(),
             "there are no credentials for S3",

@@ -34,7 +34,7 @@ async fn set_alarm(standby: &Site, action: AlarmAction) {
 #[tokio::test]
 async fn a_source_hands_over_to_one_standby_only() {
     for (kind, cause) in [
-        (Kind::Keystead, "has handed over"),
+        (Kind::Keystead, "over to the cluster at"),
         (Kind::Etcd, "another standby has stopped etcd"),
     ] {
         let Some(source) = Site::primary(kind, 1, &[]).await else {

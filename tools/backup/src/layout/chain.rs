@@ -16,7 +16,7 @@ pub(crate) struct Chain {
     /// When its heads were written, in order.
     pub heads: Vec<RunTime>,
     pub label: Label,
-    /// In the order of their ends.
+    /// Sorted by end position.
     pub pieces: Vec<Piece>,
     /// In the order of their marks.
     pub snapshots: Vec<StoredSnapshot>,

@@ -1,5 +1,5 @@
-//! The bytes around every object: `KSBACKUP`, the format, the content, and a CRC-32C of the name and of all that.
-//! With the name in the checksum, an object cannot pass for another.
+//! The framing of every object: `KSBACKUP`, the format version, the content, and a CRC-32C of the object name and all
+//! preceding bytes. Because the checksum covers the name, one object cannot be mistaken for another.
 
 use bytes::Bytes;
 

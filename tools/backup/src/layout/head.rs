@@ -32,7 +32,7 @@ impl Head {
 /// What tells a chain from the others. All is 0 in the first layout.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Label {
-    /// Above that of every chain that existed when this one began.
+    /// Higher than the generation of every chain that existed when this one began.
     #[prost(uint64, tag = "1")]
     pub generation: u64,
     /// The next chain inherits this number, or gets another if its source was found to have another history.

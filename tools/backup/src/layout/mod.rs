@@ -1,4 +1,5 @@
-//! What a backup stores: the names of its objects, their bytes, and what a listing of them tells. No object is replaced.
+//! The layout of a backup: object names, object contents, and what can be derived from a listing. Objects are never
+//! overwritten.
 //!
 //! ```text
 //! CLUSTER/CHAIN/heads/RUN_TIME                      how far the chain reaches, and its label

@@ -77,12 +77,13 @@ impl fmt::Display for Folder {
 /// A place in a chain: `log00000000000000000123-rev45-20260102T030405.678Z`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Mark {
-    /// Whether the position is a revision, as for etcd, and not a place in a log.
+    /// Whether the position is a revision, as for etcd, and not a log index.
     pub by_revision: bool,
     pub position: u64,
-    /// The newest revision that is known to be before this place. While a recorder catches up, there may be later ones.
+    /// The newest revision that is known to be before this position. While the backup agent catches up, there may be
+    /// later ones.
     pub revision: i64,
-    /// No change before this place was made later.
+    /// All changes before this position were made at or before this time.
     pub time: Time,
 }
 
@@ -148,7 +149,7 @@ impl fmt::Display for Piece {
 /// A snapshot file, which is stored in parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Snapshot {
-    /// Its place. The time is from before the request, so the file may have slightly later changes.
+    /// The snapshot's position. The time is from before the request, so the file may have slightly later changes.
     pub mark: Mark,
     /// A time at which the file had arrived.
     pub received: Time,
@@ -160,9 +161,9 @@ pub(crate) struct Snapshot {
 pub(crate) enum Role {
     /// A part of the file, counted from 1.
     Part(u32),
-    /// Tells a missing part from an interrupted upload, and when the upload ended.
+    /// Distinguishes a missing part from an interrupted upload, and records when the upload finished.
     Stored(RunTime),
-    /// Tells what the retention has removed from what is missing.
+    /// Distinguishes objects that the retention policy removed from objects that were lost.
     Oldest,
 }
 

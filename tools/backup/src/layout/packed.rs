@@ -1,5 +1,5 @@
 //! The objects with a source's data: pieces, and the parts of snapshots. They are compressed, and then encrypted if the
-//! recorder has recipients. Format 1 has their content as it is.
+//! backup agent has recipients. Format 1 stores their content unmodified.
 
 use std::io::{Read, Write};
 

@@ -1,4 +1,4 @@
-//! Finds the parts of a chain that have all their pieces, and what is missing between them.
+//! Finds the contiguous ranges of pieces in a chain, and the gaps between them.
 
 use super::chain::{Chain, StoredSnapshot};
 use super::names::{Mark, Piece, Snapshot};

@@ -1,6 +1,8 @@
-//! Keeps checking that a restore would give what the recorder has stored. The lag counts only while that holds.
+//! Periodically checks that everything the backup agent has stored can still be restored. The reported lag is valid
+//! only while that holds.
 //!
-//! It lists names and reads no data, so it finds what is missing. Damage shows to `verify` and to the retention.
+//! The check lists object names and reads no data, so it detects only missing objects. Corruption is detected by
+//! `verify` and when the retention policy is applied.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -103,7 +105,7 @@ async fn inspect(
     for folder in others {
         let chain = Chain::outline(storage, folder).await?;
         if chain.rank() > (queue.label.generation, Time::default(), own.chain) {
-            tracing::info!(chain = %folder.chain, "another recorder has begun a later chain");
+            tracing::info!(chain = %folder.chain, "another backup agent has started a later chain");
             return Ok(None);
         }
         older.extend(chain.has_begun().then_some(folder));

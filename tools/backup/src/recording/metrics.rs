@@ -20,7 +20,7 @@ pub(super) struct Metrics {
     storage_errors: Counter,
     /// The newest state that was found to be restorable.
     promised: Cell<Option<(Folder, Head)>>,
-    /// A restore would not give that state now. It may return, as a volume does.
+    /// Whether that state currently cannot be restored. This may be temporary, as with an unmounted volume.
     pub is_withheld: Cell<bool>,
     /// When the newest snapshot was taken, since 1970.
     snapshot: Cell<Duration>,
@@ -86,7 +86,7 @@ impl Metrics {
         let errors = errors.map(|(side, count)| ([("side", side.to_owned())], count.get()));
         families.counters(
             "keystead_backup_errors_total",
-            "Failures, by what has failed.",
+            "Failures, by the component that failed.",
             errors,
         );
         families.counter(
@@ -96,7 +96,7 @@ impl Metrics {
         );
         families.counter(
             "keystead_backup_chains_total",
-            "Chains that were begun. There may be a gap before each.",
+            "Backup chains that were started. There may be a gap before each.",
             self.chains.get(),
         );
         families.gauge(
@@ -116,7 +116,7 @@ impl Metrics {
         );
         families.gauge(
             "keystead_backup_lag_seconds",
-            "The time since a restore last gave all changes of the primary.",
+            "Seconds since the backup last contained all changes of the primary.",
             lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64()),
         );
         families.text()

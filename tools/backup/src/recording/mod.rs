@@ -4,10 +4,10 @@
 //! start ─► recorder ─► queue ─► uploader      one primary and one chain; when either changes, it starts again
 //!          snapshots                          the chain's first snapshot, and one at each interval
 //!          inspection, retention              what a restore would find, and what it no longer needs
-//! metrics                                     beside them
+//! metrics                                     updated concurrently
 //! ```
-//! All of them are futures of the caller's task. Once a chain has begun, only an object of a newer release ends the backup:
-//! every other failure is logged and tried again.
+//! All of them are futures of the caller's task. Once a chain has begun, only an object of a newer release stops the
+//! backup: every other failure is logged and retried.
 
 mod http;
 mod inspection;
@@ -54,7 +54,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Options {
-    /// How far back every state can be restored. Only the time counts in which a recorder runs.
+    /// How far back every state can be restored. Only time during which a backup agent is running counts.
     pub retention: Duration,
     /// The time between snapshots. A restore replays at most the changes of this time.
     pub snapshot_interval: Duration,
@@ -189,7 +189,7 @@ impl Backup {
         };
         tokio::select! {
             () = self.stopped() => return LAST_READ,
-            () = queue.wait_until(is_ahead) => tracing::warn!("the clock has gone back, so a new chain begins"),
+            () = queue.wait_until(is_ahead) => tracing::warn!("the system clock moved backwards, so a new chain begins"),
             () = moved => {
                 tracing::info!("the roles of the endpoints have changed");
                 queue.set_outdated();

@@ -1,4 +1,5 @@
-//! The changes of a chain that were read and are not stored yet. The recorder adds them, and the uploader removes them.
+//! The changes of a chain that were read and are not stored yet. The `recorder` module adds them, and the uploader
+//! removes them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -41,7 +42,7 @@ pub(super) struct State {
     pub coverage: Option<Coverage>,
     /// Whether another cluster may have newer writes than the source.
     pub is_outdated: bool,
-    /// Whether the recorder has ended.
+    /// Whether reading from the change feed has stopped.
     pub is_closed: bool,
 }
 
@@ -49,7 +50,7 @@ pub(super) struct State {
 #[derive(Clone, Copy)]
 pub(super) struct End {
     pub head: Head,
-    /// When this recorder last saw that the primary had no later changes.
+    /// When this backup agent last saw that the primary had no later changes.
     pub confirmed: Option<Instant>,
 }
 

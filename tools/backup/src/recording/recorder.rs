@@ -1,4 +1,4 @@
-//! Reads the feed into the queue, until the caller ends it or the source cannot continue the chain.
+//! Reads the change feed into the queue, until the caller stops it or the source cannot continue the chain.
 
 use std::mem;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub(super) async fn record(
         limit = until => limit,
     };
     if timeout(limit, recorder.catch_up()).await.is_err() {
-        tracing::warn!("the cluster did not give its last changes in time");
+        tracing::warn!("the cluster did not send its last changes in time");
     }
 }
 
@@ -61,7 +61,7 @@ impl Recorder<'_> {
             match read {
                 Ok(batch) => self.queue.push(batch),
                 Err(why @ FeedError::NeedsSnapshot(_)) => {
-                    return tracing::warn!(chain = %self.queue.folder.chain, %why, "the feed ends");
+                    return tracing::warn!(chain = %self.queue.folder.chain, %why, "the change feed has stopped");
                 }
                 // The feed pauses by itself.
                 Err(error) => self.backup.report("read changes", &error.into()),

@@ -1,5 +1,6 @@
-//! Removes what no restore within the retention needs. It decides from the storage alone, and treats the chains of all
-//! recorders alike, so any number of recorders may do it at once. Ages are [run times](RunTime).
+//! Removes the objects that no restore within the retention period needs. The decision depends only on the storage
+//! contents and treats all chains alike, so any number of backup agents may do this concurrently. Ages are [run
+//! times](RunTime).
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -25,7 +26,7 @@ pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
     loop {
         let now = queue.run_time();
         if let Err(error) = (Pass { backup, now }).run(queue).await {
-            backup.report("apply the retention", &error);
+            backup.report("apply the retention policy", &error);
         }
         sleep((retention / 4).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
     }
@@ -89,7 +90,7 @@ impl Pass<'_> {
                 Err(Error::Problem(Problem::Missing(_))) => return Ok(false),
                 Err(error @ Error::Problem(_)) => {
                     self.backup
-                        .report("remove what is before a snapshot", &error);
+                        .report("remove the objects older than a snapshot", &error);
                     return Ok(false);
                 }
                 Err(error) => return Err(error),
@@ -131,7 +132,7 @@ async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) ->
         return backup.storage.delete(names).await;
     }
     let revision = base.name.mark.revision;
-    tracing::info!(chain = %chain.folder.chain, revision, "removing what is before a snapshot");
+    tracing::info!(chain = %chain.folder.chain, revision, "removing the objects older than a snapshot");
     let marker = chain.folder.snapshot(&base.name, Role::Oldest);
     let mark = || layout::write_marker(&backup.storage, &marker, &chain.label);
     // A full disk has room for the marker only afterwards. Until then, readers report what is removed as missing.

@@ -151,7 +151,7 @@ async fn add(
     let (arrived, cursor, own) = (Instant::now(), file.snapshot.cursor, before.cursor);
     let is_own = (cursor.origin, cursor.by_revision) == (own.origin, own.by_revision);
     if !is_own || cursor.position < coverage.from {
-        tracing::warn!("left out a snapshot of a member that is not in step with the chain");
+        tracing::warn!("skipped a snapshot from a member that is out of sync with the chain");
         return Ok(());
     }
     // The snapshot is of this history only if the source still continues the chain after it was taken.

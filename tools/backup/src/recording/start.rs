@@ -232,7 +232,7 @@ async fn begin(
         label.history = match kinship {
             Kinship::Continues | Kinship::Unknown => chain.label.history,
             Kinship::Other => {
-                tracing::warn!(chain = %chain.folder.chain, "the cluster has another history than the last chain");
+                tracing::warn!(chain = %chain.folder.chain, "the cluster's history differs from that of the last chain");
                 history.unwrap_or_else(|| fastrand::u64(1..))
             }
         };

@@ -1,7 +1,7 @@
 //! Stores the queue's changes as pieces, and keeps the chain's head current.
 //!
-//! An idle source makes no pieces. Its head then tells up to which time the last piece is the source's state. The head
-//! follows the pieces, so it also shows that a last piece is missing.
+//! An idle source produces no pieces. The head then records until when the last piece reflects the source's state. The
+//! head is written after the pieces, so it also reveals a missing last piece.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! Loads a snapshot of a chain and applies the pieces after it. It checks every object, and compares the revision with the
-//! source's wherever a batch tells it. A piece that cannot be used is replaced by another recorder's, if there is one.
+//! source's wherever a batch includes it. A piece that cannot be used is replaced by one from another backup agent, if
+//! there is one.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Write;
@@ -266,7 +267,7 @@ impl Player {
     fn check_digest(&self, position: u64, digest: u64) -> Result<(), Fault> {
         let is_known = position == self.position && digest != 0 && self.digest != 0;
         if is_known && digest != self.digest {
-            let reason = format!("it has another history at position {position}");
+            let reason = format!("its history diverges at position {position}");
             return Err(Fault::Diverged(reason));
         }
         Ok(())
@@ -276,7 +277,7 @@ impl Player {
         match self.replay.revision() {
             found if found == expected => Ok(()),
             found => Err(Fault::Diverged(format!(
-                "it gives revision {found}, where the source had {expected}"
+                "it produces revision {found}, where the source had {expected}"
             ))),
         }
     }

@@ -28,7 +28,7 @@ pub struct Request {
     pub identities: Identities,
     /// The snapshot file to write. It appears when it is complete, and only its owner can read it.
     pub file: PathBuf,
-    /// A private directory with room for the data twice.
+    /// A private directory with free space for twice the data size.
     pub scratch: PathBuf,
 }
 
@@ -40,14 +40,15 @@ pub struct Restored {
     pub revision: i64,
     /// The number of its keys.
     pub keys: u64,
-    /// The last time, up to the wanted one, at which the source is known to have had it. Changes that were made while no
-    /// recorder ran have the time at which they were read, so this may be long before the wanted time.
+    /// The latest time, up to the requested one, at which the source is known to have had this state. Changes made
+    /// while no backup agent was running carry the time at which they were read, so this may be long before the
+    /// requested time.
     pub time: Time,
     /// The chain that had it.
     pub chain: ChainId,
     /// The source's timeline, from which a restored member descends.
     pub timeline: Option<Timeline>,
-    /// Whether the chain has no later revision, so that a running recorder may still add to this one.
+    /// Whether the chain has no later revision, so that a running backup agent may still add to this one.
     pub is_last: bool,
     /// If the newest state was wanted, the last span with a higher revision. The source may have lost its data since.
     pub higher: Option<Span>,
@@ -60,7 +61,7 @@ pub struct Restored {
 /// Replays a backup up to a state, and writes that as a snapshot file.
 ///
 /// # Errors
-/// [`Error::Unavailable`] names the missing or damaged pieces, and the nearest state that can be restored. After every
+/// [`Error::Unavailable`] lists the missing or damaged pieces, and the nearest state that can be restored. After every
 /// error there is no file.
 pub async fn restore(storage: &Storage, request: Request) -> Result<Restored, Error> {
     let storage = storage.clone();

@@ -25,7 +25,7 @@ pub struct Archive {
     pub chain: Option<ChainId>,
     /// The keys for an encrypted backup.
     pub identities: Identities,
-    /// A private directory with room for the data of each open state, and once more.
+    /// A private directory with free space for one copy of the data per open state, plus one more.
     pub scratch: PathBuf,
 }
 

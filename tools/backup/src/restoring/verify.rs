@@ -1,5 +1,5 @@
-//! Proves a backup: `keystead backup verify`. It reads every object, replays every span, and compares the result with each
-//! later snapshot, which the source has made by itself.
+//! Verifies a backup: `keystead backup verify`. It reads every object, replays every span, and compares the result with
+//! each later snapshot, which the source produced independently.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,7 @@ pub struct Verified {
     pub pieces: usize,
 }
 
-/// Reads and replays a whole backup. `scratch` is a private directory with room for the data three times.
+/// Reads and replays a whole backup. `scratch` is a private directory with free space for three times the data size.
 ///
 /// # Errors
 /// [`Error::Empty`], [`Error::NoIdentity`], [`Error::Storage`] and [`Error::Temporary`]. Problems of the backup are in the result.
@@ -107,9 +107,12 @@ fn compare(
     let is_exact = !snapshot.mark.by_revision;
     let is_comparable = is_exact || ours.hash.compact_revision == theirs.hash.compact_revision;
     let reason = if is_comparable && ours.hash != theirs.hash {
-        format!("it has {:?}, and they give {:?}", theirs.hash, ours.hash)
+        format!(
+            "it has {:?}, but replaying the changes produces {:?}",
+            theirs.hash, ours.hash
+        )
     } else if is_exact && ours.tables != theirs.tables {
-        "it has other leases, users, roles or alarms".to_owned()
+        "its leases, users, roles or alarms differ".to_owned()
     } else {
         return Ok(());
     };

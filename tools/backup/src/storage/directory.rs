@@ -1,4 +1,4 @@
-//! A backup's directory, and what the object store does not do for it.
+//! Storage in a local directory: the file system operations that the object store library does not provide.
 
 use std::fs::{self, DirBuilder, DirEntry};
 use std::io;

@@ -1,4 +1,4 @@
-//! The place of a backup: a directory or a prefix in a bucket. It stores named bytes, and knows nothing about them.
+//! The location of a backup: a directory or a prefix in a bucket. It stores named bytes, and knows nothing about them.
 
 mod bucket;
 mod directory;
@@ -30,12 +30,12 @@ pub struct Storage {
 
 impl Storage {
     /// Opens a path, `file:///PATH`, `s3://BUCKET/PREFIX`, `az://CONTAINER/PREFIX` or `gs://BUCKET/PREFIX`, without
-    /// sending a request. A bucket's settings come from the variables `AWS_*`, `AZURE_*` or `GOOGLE_*`. Only
-    /// `instance_credentials` allows asking the cloud's metadata service for credentials.
+    /// sending a request. A bucket's settings come from the environment variables `AWS_*`, `AZURE_*` or `GOOGLE_*`.
+    /// Only `instance_credentials` allows asking the cloud's metadata service for credentials.
     ///
     /// # Errors
     /// [`Error::Url`], [`Error::Directory`], [`Error::Setting`], [`Error::NoCredentials`], and [`Error::Storage`] for
-    /// another invalid variable.
+    /// any other invalid environment variable.
     pub fn open(url: &str, instance_credentials: bool) -> Result<Storage, Error> {
         let directory = Directory::named_by(url)?;
         let objects = match &directory {

@@ -1,5 +1,5 @@
-//! The HTTP client of a bucket. It limits how long a request is silent, and not how long it lasts, so a slow link is no
-//! failure. Its errors name their causes. The object store's own client does neither.
+//! The HTTP client of a bucket. It applies an idle timeout instead of a total timeout, so a slow link does not cause
+//! failures, and its errors include their causes. The object store's own client does neither.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -124,7 +124,12 @@ fn is_on(options: &ClientOptions, key: Key) -> bool {
 
 fn duration(options: &ClientOptions, key: Key) -> Result<Duration, Cause> {
     let value = options.get_config_value(&key).unwrap_or_default();
-    let invalid = |error| format!("the {} {value:?} is no duration: {error}", key.as_ref());
+    let invalid = |error| {
+        format!(
+            "the {} {value:?} is not a valid duration: {error}",
+            key.as_ref()
+        )
+    };
     Ok(humantime::parse_duration(&value).map_err(invalid)?)
 }
 
@@ -134,8 +139,9 @@ impl HttpService for Transport {
         if let Some(why) = &self.no_authorities
             && request.uri().scheme_str() == Some("https")
         {
-            let text =
-                format!("no certificate can be checked; SSL_CERT_FILE names authorities: {why}");
+            let text = format!(
+                "cannot verify server certificates; set SSL_CERT_FILE to a file of CA certificates: {why}"
+            );
             return Err(HttpError::new_boxed(HttpErrorKind::Unknown, text.into()));
         }
         // The object store repeats this kind after every method. All of a backup's requests are safe to repeat.
@@ -197,7 +203,7 @@ impl Transport {
     }
 
     fn silent(&self) -> String {
-        format!("the server was silent for {:?}", self.silence)
+        format!("the server sent no data for {:?}", self.silence)
     }
 }
 

@@ -1,7 +1,8 @@
-//! The leases that the consumer has, and the changes that keep them in step with the source. It does no I/O.
+//! The leases that the consumer has, and the changes that keep them in sync with the source. It does no I/O.
 //!
-//! A lease is sent before the first row that names it, and its end after the deletions of its keys. A lease that
-//! ended before its TTL was read is not sent; the consumer keeps such a lease only as long as it has keys.
+//! A lease is sent before the first row that references it, and its revocation after the deletions of its keys. A lease
+//! that expired or was revoked before its TTL was read is not sent; the consumer keeps such a lease only as long as it
+//! has keys.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Bound::{Excluded, Unbounded};

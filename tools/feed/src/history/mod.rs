@@ -1,7 +1,7 @@
 //! The feed of an etcd cluster: one watch of all keys, and a poll each second for the rest.
 //!
-//! A poll ends by reading the source's revision. Its result is delivered only after that revision, so the end of a lease
-//! follows the deletions of its keys, and a compaction follows the revisions that it removes.
+//! A poll ends by reading the source's revision. Its result is delivered only after that revision, so the revocation of
+//! a lease follows the deletions of its keys, and a compaction follows the revisions that it removes.
 
 mod backlog;
 mod digest;

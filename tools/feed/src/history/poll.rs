@@ -1,5 +1,5 @@
 //! Asks the source for what a watch does not carry: its leases, its compaction and the revision of its users. etcd
-//! answers all of these calls while it has an alarm.
+//! serves all of these calls even while an alarm is raised.
 
 use std::collections::HashSet;
 
@@ -149,7 +149,7 @@ pub(super) async fn compaction(relay: &Relay, known: i64) -> Result<Option<i64>,
             return Err(watch.cancellation(&response));
         }
     }
-    let problem = "the member did not name its compacted revision";
+    let problem = "the member did not report its compacted revision";
     Err(watch.endpoint().unavailable(problem))
 }
 

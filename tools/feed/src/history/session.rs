@@ -1,4 +1,5 @@
-//! The watch and the polls of a history on one member. Any error ends the session, and the next one begins at the cursor.
+//! The watch and the polls of a history on one member. Any error closes the session, and the next one resumes at the
+//! cursor.
 
 use std::future::pending;
 use std::time::Duration;
@@ -99,7 +100,7 @@ impl Session {
     fn accept(&mut self, response: Result<Option<WatchResponse>, Error>) -> Result<(), FeedError> {
         let response = match response {
             Ok(Some(response)) => response,
-            Ok(None) => return Err(self.give_up("the member ended the watch")),
+            Ok(None) => return Err(self.give_up("the member closed the watch")),
             Err(error) if error.kind == Kind::TooLarge => return Err(Why::TooLarge.into()),
             Err(error) => return Err(error.into()),
         };
@@ -148,7 +149,10 @@ impl Session {
         let endpoint = self.watch.endpoint();
         match endpoint.is_current() {
             true => Ok(()),
-            false => Err(endpoint.unavailable("the client has left the member that it watched")),
+            false => {
+                Err(endpoint
+                    .unavailable("the client has disconnected from the member that it watched"))
+            }
         }
     }
 

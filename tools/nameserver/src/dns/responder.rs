@@ -1,4 +1,5 @@
-//! Turns a request into a response: refuses what is not a plain query, speaks EDNS, marks stale answers, and counts.
+//! Turns a request into a response: refuses anything but a standard query, handles EDNS, marks stale responses, and
+//! updates the metrics.
 
 use std::sync::Arc;
 

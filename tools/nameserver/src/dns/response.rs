@@ -1,4 +1,4 @@
-//! A response, and how it is cut to the size that its client takes.
+//! A DNS response, and its truncation to the maximum size that the client accepts.
 
 use hickory_server::net::xfer::Protocol;
 use hickory_server::proto::ProtoError;

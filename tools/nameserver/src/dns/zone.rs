@@ -1,4 +1,4 @@
-//! The records that answer a question, made from the catalog. It asks no other server.
+//! Builds the records for a DNS question from the catalog, without querying any other server.
 
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
@@ -38,7 +38,7 @@ pub(crate) struct Zone {
 pub(super) struct Answer {
     pub code: ResponseCode,
     pub records: Vec<Record>,
-    /// Set in a negative answer, where it tells caches how long to keep it.
+    /// Set in a negative response, where it specifies how long resolvers may cache that response.
     pub soa: Option<Record>,
     pub additionals: Vec<Record>,
 }

@@ -1,5 +1,5 @@
-//! The services that the listeners answer from, by name and by their path in DNS. It also knows how fresh they are, and
-//! what DNS cannot serve.
+//! The services that the listeners serve, indexed by name and by DNS path. The catalog also tracks how stale they are,
+//! and which entries DNS cannot serve.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

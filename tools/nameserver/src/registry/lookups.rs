@@ -1,5 +1,5 @@
 //! Looks up the catalog's host names when they are due, so that no query waits for another name server. A forwarder
-//! such as dnsmasq does not follow an alias, and so its clients need the addresses in our answer.
+//! such as dnsmasq does not follow an alias, and so its clients need the addresses in the response.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

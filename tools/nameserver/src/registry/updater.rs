@@ -1,4 +1,4 @@
-//! Keeps the catalog in step with the cluster. Readers see whole revisions only, and the old services until a new read
+//! Keeps the catalog in sync with the cluster. Readers see whole revisions only, and the old services until a new read
 //! of the registry is complete.
 
 use std::mem;
@@ -145,7 +145,7 @@ impl CatalogUpdater {
         let before = mem::replace(&mut self.catalog.write().freshness, Freshness::Current);
         if before != Freshness::Current {
             let stale_secs = before.staleness().as_secs();
-            tracing::info!(stale_secs, "the answers are current again");
+            tracing::info!(stale_secs, "responses are up to date again");
         }
     }
 
@@ -161,7 +161,7 @@ impl CatalogUpdater {
         if freshness.is_loading() {
             tracing::warn!(%error, "cannot read the registry yet; queries get SERVFAIL");
         } else {
-            tracing::warn!(%error, "cannot follow the registry; the answers are stale");
+            tracing::warn!(%error, "cannot watch the registry; responses are stale");
         }
     }
 }

@@ -40,7 +40,7 @@ export function changesTab(readable, prefix) {
           "neutral",
           "This cluster stores no times and authors yet. ",
           h("code", "keystead history --enable"),
-          " makes it begin.",
+          " starts recording them.",
         ),
       changes.length > 0 &&
         table("Changes", changes, ({ revision, key }) => `${revision} ${key}`, [

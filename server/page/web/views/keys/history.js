@@ -103,7 +103,7 @@ function ending(end, hasVersions) {
   if (end === "limit")
     return h(
       "p.footnote",
-      "The page holds no more history. ",
+      "The web UI cannot load more history. ",
       h("code", "keystead get --rev"),
       " reads older versions.",
     );

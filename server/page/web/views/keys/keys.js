@@ -1,4 +1,4 @@
-// The view of keys: the tree or the results of a search, beside the key or the prefix that the address names.
+// The view of keys: the tree or the results of a search, beside the key or the prefix that the URL specifies.
 
 import { h } from "../../dom/element.js";
 import { bytesParameter, route } from "../../dom/route.js";

@@ -83,7 +83,8 @@ function largePrefix(readable, prefix, total) {
   const line = (/** @type {Content} */ text, /** @type {string} */ label, /** @type {() => void} */ onclick) =>
     h("div.progress", h("p.muted", text), h("button", { onclick }, label));
   if (task.isPaused && work.keys === 0) {
-    const cost = "To see which prefixes take the space, the page must read every value. You can stop it at any time.";
+    const cost =
+      "To see which prefixes use the most space, the web UI must read every value. You can stop it at any time.";
     return [facts([["Keys", number(total)]]), line(cost, "Measure space", () => task.resume())];
   }
   const share = work.keys / total;

@@ -56,13 +56,13 @@ export function confirmUndo(range, revision) {
     const { steps } = plan;
     if (!steps) {
       const command = h("code", `keystead undo ${revision}`);
-      return { title, body: h("p", `The page undoes at most ${MAX_KEYS} keys. `, command, " takes back any number.") };
+      return { title, body: h("p", `The web UI can undo at most ${MAX_KEYS} keys. `, command, " has no such limit.") };
     }
     if (steps.length === 0) return { title, body: h("p", "The keys are as they were before this revision.") };
     const writes = steps.filter(({ action }) => action !== "later" && action !== "leased");
     const keys = count(writes.length, "key");
     const run = async () => {
-      if (await writeAllIfUnchanged(writes)) return `Took back revision ${revision} for ${keys}.`;
+      if (await writeAllIfUnchanged(writes)) return `Reverted revision ${revision} for ${keys}.`;
       hasConflict = true;
       return replan();
     };
