@@ -12,9 +12,16 @@ pub fn memory_limit_bytes() -> Option<u64> {
 
 fn lowest_limit(groups: &str, mounts: &str) -> Option<u64> {
     let files = mounts.lines().filter_map(|it| limit_files(groups, it));
-    // Version 2 writes "max" for no limit, and version 1 a number above any machine's memory.
-    let read = |file: PathBuf| fs::read_to_string(file).ok()?.trim().parse().ok();
-    files.flatten().filter_map(read).min()
+    files.flatten().filter_map(|it| read_limit(&it)).min()
+}
+
+/// Version 2 writes "max" for no limit, and version 1 a number above any machine's memory.
+fn read_limit(file: &Path) -> Option<u64> {
+    let text = fs::read_to_string(file).ok()?;
+    // In `memory.stat`, version 1 reports the lowest limit of all groups above, even those that a container cannot see.
+    let mut lines = text.lines();
+    let inherited = lines.find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+    inherited.unwrap_or(&text).trim().parse().ok()
 }
 
 /// The files that may hold a limit, if `mount` is a line of mountinfo for a hierarchy with the memory controller.
@@ -24,7 +31,9 @@ fn limit_files(groups: &str, mount: &str) -> Option<Vec<PathBuf>> {
     let (root, mount_point) = (place.next()?, Path::new(place.next()?));
     let (controller, names): (_, &[&str]) = match (kind.next()?, kind.nth(1)?) {
         ("cgroup2", _) => ("", &["memory.max", "memory.high"]),
-        ("cgroup", options) if lists(options, "memory") => ("memory", &["memory.limit_in_bytes"]),
+        ("cgroup", options) if lists(options, "memory") => {
+            ("memory", &["memory.limit_in_bytes", "memory.stat"])
+        }
         _ => return None,
     };
     let group = groups.lines().find_map(|line| {
@@ -78,5 +87,8 @@ mod tests {
         assert_eq!(limit(groups, "/", "cgroup cgroup rw,cpu", &files), None);
         let own_group_only = [("memory.limit_in_bytes", "8\n")];
         assert_eq!(limit(groups, "/pod/member", kind, &own_group_only), Some(8));
+        let stat = "cache 1\nhierarchical_memory_limit 6\nhierarchical_memsw_limit 2\n";
+        let hidden_parent = [own_group_only[0], ("memory.stat", stat)];
+        assert_eq!(limit(groups, "/pod/member", kind, &hidden_parent), Some(6));
     }
 }
