@@ -70,6 +70,11 @@ pub enum FileProblem {
          `etcdctl snapshot save`. To restore without the log, copy member/snap/db elsewhere and add --skip-hash-check"
     )]
     NoLog,
+    /// The temporary files for counting the keys cannot be written. The file itself may be intact.
+    #[error(
+        "was not checked, because the temporary directory cannot be used; set TMPDIR to use another directory: {0}"
+    )]
+    Temporary(io::Error),
 }
 
 impl From<io::Error> for FileProblem {

@@ -40,7 +40,7 @@ fn read(path: &Path, progress: &Progress) -> Result<FileStatus, FileProblem> {
     let size_bytes = buckets.size_bytes();
     progress.expect(size_bytes);
     let dir = env::temp_dir();
-    let mut changes = Changes::new(&dir, size_bytes)?;
+    let mut changes = Changes::new(&dir, size_bytes).map_err(FileProblem::Temporary)?;
     let (mut hash, mut revision) = (0, 0);
     for name in buckets.names() {
         hash = crc32c_append(hash, name.as_bytes());
@@ -49,15 +49,16 @@ fn read(path: &Path, progress: &Progress) -> Result<FileStatus, FileProblem> {
             if name == bucket::KEY {
                 let row = FileRow::read(key, value)?;
                 revision = row.revision.main;
-                changes.add(&row)?;
+                changes.add(&row).map_err(FileProblem::Temporary)?;
             }
             Ok::<_, FileProblem>(())
         })?;
     }
+    let replaced = changes.resolve(&dir).map_err(FileProblem::Temporary)?;
     Ok(FileStatus {
         hash,
         revision,
-        keys: changes.resolve(&dir)?.live_keys(),
+        keys: replaced.live_keys(),
         size_bytes,
         version: buckets.facts()?.version,
     })
