@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::builder::Resettable;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::child::exit_on_signal_as_pid_1;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::completion::Completion;
 use crate::commands::hashkv::Hashkv;
@@ -107,7 +108,8 @@ pub fn run(args: &[OsString]) -> ExitCode {
         }
         Command::Snapshot(Snapshot::Restore(restore)) => block_on(restore.run(NAME)),
         Command::Hashkv(hashkv) => printer().and_then(|printer| block_on(hashkv.run(printer))),
-        Command::Defrag { data_dir } => defrag::of_stopped_member(&data_dir)
+        Command::Defrag { data_dir } => exit_on_signal_as_pid_1()
+            .and_then(|()| defrag::of_stopped_member(&data_dir))
             .map(|size_bytes| log_defragmentation(&data_dir, size_bytes)),
         Command::Migrate { .. } => refuse_migration(),
         Command::Version => return print(version::of(NAME).as_bytes()),

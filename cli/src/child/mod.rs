@@ -13,5 +13,5 @@ pub mod watchdog;
 pub use brief::run_briefly;
 pub use executable::{CANNOT_START, check_installed, shell_code};
 pub use holder::{StopTiming, run_while_held};
-pub use signals::{StopSignals, is_ignored};
+pub use signals::{StopSignals, exit_on_signal_as_pid_1, is_ignored};
 pub use supervisor::{Role, Supervisor};

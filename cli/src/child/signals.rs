@@ -2,9 +2,12 @@
 
 use std::future::{pending, poll_fn};
 use std::mem::MaybeUninit;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::Poll;
 
 use rustix::process::Signal;
+use signal_hook::flag::register_conditional_shutdown;
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 
 use crate::command_error::Result;
@@ -23,6 +26,23 @@ const FOR_PROGRAM: [Signal; 9] = [
     Signal::TTIN,
 ];
 
+/// True until a command handles the [`StopSignals`] itself.
+static EXITS_ON_SIGNAL: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
+
+/// Makes SIGINT and SIGTERM terminate this process if it is PID 1, as in a container: the kernel does not apply their default
+/// action to that process. The exit code is the one that a shell reports for the signal.
+///
+/// # Errors
+/// A signal handler could not be installed.
+pub fn exit_on_signal_as_pid_1() -> Result<()> {
+    if std::process::id() == 1 {
+        for signal in [libc::SIGINT, libc::SIGTERM] {
+            register_conditional_shutdown(signal, 128 + signal, EXITS_ON_SIGNAL.clone())?;
+        }
+    }
+    Ok(())
+}
+
 /// The signals that ask this program to stop: SIGINT, SIGTERM, and on request SIGHUP.
 pub struct StopSignals {
     interrupt: Signals,
@@ -36,11 +56,13 @@ impl StopSignals {
     /// # Errors
     /// The signal handler could not be installed.
     pub fn listen() -> Result<StopSignals> {
-        Ok(StopSignals {
+        let signals = StopSignals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
             hangup: None,
-        })
+        };
+        EXITS_ON_SIGNAL.store(false, Ordering::SeqCst);
+        Ok(signals)
     }
 
     /// Makes [`StopSignals::next_signal`] return SIGHUP too.

@@ -45,10 +45,12 @@ pub mod undo;
 pub mod user;
 pub mod watch;
 
+use crate::child::exit_on_signal_as_pid_1;
 use crate::command_error::{CommandError, Exit, Result};
 
 /// Runs a command on this thread.
 pub fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
+    exit_on_signal_as_pid_1()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
