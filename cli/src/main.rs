@@ -67,6 +67,7 @@ fn run(mut args: Vec<OsString>) -> ExitCode {
         // The container image puts `keystead serve` before its arguments, and those for etcd's image begin with a program.
         (_, "serve") if args.get(2).and_then(etcd_program).is_some() => run(args.split_off(2)),
         (_, "serve") => serve::main("keystead serve", rest(2)),
+        (_, serve::container_health::COMMAND) => serve::container_health::check(),
         // Scripts ask etcd for its version like this.
         (_, "--version" | "-version") => output::print(version::text(None).as_bytes()),
         _ => command_line::run(program, args),

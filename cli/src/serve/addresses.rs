@@ -17,6 +17,17 @@ pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, Refusal> {
     Ok(urls)
 }
 
+/// Reads the URLs to listen on for clients.
+///
+/// # Errors
+/// etcd's message for an invalid URL.
+pub fn client_urls(given: &Given) -> Result<Vec<Url>, Refusal> {
+    match given.text("listen-client-urls") {
+        Some(_) => urls(given, "listen-client-urls"),
+        None => urls(given, "default-listen-client-urls"),
+    }
+}
+
 /// Returns the addresses to listen on. If an `http` and an `https` URL name the same port, it
 /// accepts both.
 ///

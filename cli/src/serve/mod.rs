@@ -4,6 +4,7 @@
 mod addresses;
 pub mod args;
 mod config;
+pub mod container_health;
 #[cfg(test)]
 mod effect_tests;
 mod field;
@@ -96,7 +97,7 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
     config.replicator = replicator.clone().map(|replicator| replicator as _);
     let greeting = Greeting::of(program, given, &config, io::stderr().is_terminal());
     let quiets_log = greeting.as_ref().is_some_and(|it| it.quiets_log);
-    let start = Start {
+    let mut start = Start {
         greeting,
         config,
         replicator,
@@ -120,6 +121,7 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
     for warning in config::warnings(given, &start.config) {
         warn!("{}", redact(&warning));
     }
+    container_health::listen(&mut start.config);
     Ok(start)
 }
 

@@ -1,6 +1,7 @@
 //! What `keystead` has beyond etcdctl, on Keystead and on etcd. `tests/oracle/compare-etcdctl` compares the rest.
 
 mod command_tree;
+mod container;
 mod coordination;
 mod downgrade;
 mod mistakes;

@@ -1,9 +1,10 @@
 //! The flags that etcd does not have.
 
+use keystead_server::config::DEFAULT_CLIENT_URL;
 use keystead_server::{Config, budget};
 
 use super::gates::Gates;
-use crate::serve::flag::{Flag, field, flag};
+use crate::serve::flag::{Flag, derived, field, flag};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::value::{self, Kind};
 
@@ -23,6 +24,12 @@ pub const FLAGS: &[Flag] = &[
         Kind::Switch,
         "false",
         "Stops the member when its standard input ends, so that it does not outlive the program that started it",
+    ),
+    derived(
+        "default-listen-client-urls",
+        Kind::Urls,
+        |_| DEFAULT_CLIENT_URL.to_owned(),
+        "URLs to listen on for clients if neither --listen-client-urls nor its environment variable is set. For container images",
     ),
     field(
         "enable-ui",

@@ -8,7 +8,7 @@ use keystead_server::config::{
     DEFAULT_CLIENT_URL, DEFAULT_PEER_URL, DEFAULT_QUOTA_BYTES, Keepalive,
 };
 
-use crate::serve::addresses::{listened, urls};
+use crate::serve::addresses::{client_urls, listened, urls};
 use crate::serve::flag::{Flag, derived, field, flag};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::value::{self, Kind};
@@ -155,7 +155,7 @@ pub fn warnings(given: &Given) -> Vec<String> {
 }
 
 fn listen(given: &Given, config: &mut Config) -> Result<(), Refusal> {
-    let clients = urls(given, "listen-client-urls")?;
+    let clients = client_urls(given)?;
     let http = urls(given, "listen-client-http-urls")?;
     if let Some(both) = http.iter().find(|url| clients.contains(url)) {
         return Err(Refusal::Invalid(format!(

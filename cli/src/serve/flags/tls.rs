@@ -6,7 +6,7 @@ use keystead_server::config::Encryption;
 use keystead_server::tls::{Allowed, CipherSuite, KeyPair, Protocols, Settings, Version};
 use keystead_server::{Config, SelfSigned};
 
-use crate::serve::addresses::urls;
+use crate::serve::addresses::{client_urls, urls};
 use crate::serve::flag::{Flag, derived, flag, renamed};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::url::Url;
@@ -235,11 +235,7 @@ impl Side {
 pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     let data_dir = &config.data_dir;
     let listen_peer = &urls(given, "listen-peer-urls")?;
-    let listen_calls = [
-        urls(given, "listen-client-urls")?,
-        urls(given, "listen-client-http-urls")?,
-    ]
-    .concat();
+    let listen_calls = [client_urls(given)?, urls(given, "listen-client-http-urls")?].concat();
     let listen_client = &[listen_calls.clone(), urls(given, "listen-metrics-urls")?].concat();
     let protocols = protocols(given)?;
     let mut generated = Vec::new();
