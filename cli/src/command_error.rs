@@ -24,7 +24,7 @@ const LEARNER: &str = "etcdserver: rpc not supported for learner";
 const NO_LEADER: &str = "etcdserver: no leader";
 /// Part of the message for a call that the alarm CORRUPT has stopped.
 const CORRUPT: &str = "etcdserver: corrupt cluster";
-/// The endpoint that commands use if no option or variable names one.
+/// The endpoint that commands use if no option or environment variable specifies one.
 pub const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 
 /// The exit codes. Those up to 6 and 128 are etcdctl's.
@@ -70,7 +70,7 @@ impl Exit {
     }
 }
 
-/// The error that ended a command.
+/// The error that caused a command to fail.
 #[derive(Debug)]
 pub struct CommandError {
     exit: Exit,
@@ -98,7 +98,7 @@ impl CommandError {
         CommandError::new(Exit::BadArgs, message)
     }
 
-    /// The error of a command that lists what is below `prefix`. Few users may read the whole store.
+    /// Adds a hint to the error of a command that lists the keys under `prefix`: few users may read the whole store.
     pub fn of_listing(error: Error, prefix: &[u8]) -> CommandError {
         let needs_prefix = prefix.is_empty() && error.kind == Kind::PermissionDenied;
         CommandError::from(error).map_message(|it| match needs_prefix {
@@ -180,7 +180,7 @@ impl CommandError {
                         "if this machine has a member, start it again; for a first try, `keystead serve` starts an empty one"
                     }
                     false => {
-                        "`keystead status` shows which members answer, and whether they have a quorum"
+                        "`keystead status` shows which members respond, and whether they have a quorum"
                     }
                 }
             }

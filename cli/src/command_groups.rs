@@ -9,16 +9,16 @@ use clap::Command;
 const GROUPS: &[(&str, &str)] = &[
     ("Start a cluster",            "serve init cert"),
     ("Read and write keys",        "get put del txn watch export import"),
-    ("Coordinate programs",        "lock once elect lease"),
-    ("Find services",              "register resolve services maintenance dns template"),
-    ("On call",                    "status top history undo ui"),
+    ("Coordinate applications",    "lock once elect lease"),
+    ("Discover services",          "register resolve services maintenance dns template"),
+    ("Monitor and troubleshoot",   "status top history undo ui"),
     ("Operate the cluster",        "member endpoint move-leader alarm compaction defrag hashkv downgrade check"),
-    ("Back up and move data",      "backup snapshot standby make-mirror"),
+    ("Back up and migrate data",   "backup snapshot standby make-mirror"),
     ("Manage users",               "auth user role"),
     ("About this program",         "version completion manual help"),
 ];
 
-/// Lists the commands by job. Clap itself has one heading for all, so each group is drawn as a program of its own.
+/// Lists the commands by task. Clap has one heading for all commands, so each group is rendered as a separate `Command`.
 pub fn with_groups(program: Command) -> Command {
     if program.get_name() == "etcdutl" {
         return program;

@@ -58,7 +58,7 @@ use crate::output::{Printer, print};
 use crate::pflag::with_pflag_rules;
 use crate::{help, serve, version};
 
-/// A coordination server that etcd's clients can use, and its command line.
+/// An etcd-compatible coordination server and its command-line client.
 #[derive(Parser)]
 #[command(
     infer_subcommands = true,

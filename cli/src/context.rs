@@ -31,7 +31,7 @@ pub struct Context {
     pub options: ConnectOptions,
     /// The endpoints as given by the user, by a profile or by DNS.
     pub endpoints: Vec<String>,
-    /// Whether they are a profile's, so that the user has chosen no member.
+    /// Whether the endpoints come from a profile, which means that the user did not choose a specific member.
     pub has_profile_endpoints: bool,
     /// Prints results in the chosen format.
     pub printer: Printer,
@@ -115,7 +115,7 @@ impl Context {
         })
     }
 
-    /// Returns the client under the name of `program`, if there is one, so that others see which program has a lock.
+    /// Returns a client that identifies itself as `program`, if given, so that others can see which application holds a lock.
     ///
     /// # Errors
     /// An endpoint is invalid.
@@ -131,7 +131,7 @@ impl Context {
         Ok(Client::lazy(options)?)
     }
 
-    /// Connects, for commands that would otherwise wait for a server without an end. Does nothing if the user set a time
+    /// Connects, for commands that would otherwise wait for a server indefinitely. Does nothing if the user set a time
     /// limit, because then the server may start later.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Writes to the error output on a thread of its own. A command renews its lease on the thread on which it reports, so a
+//! Writes to stderr on a dedicated thread. A command renews its lease on the same thread that prints its messages, so a
 //! reader that stalls must not block that thread.
 
 use std::io::{self, Write};
@@ -20,7 +20,7 @@ static QUEUE: OnceLock<SyncSender<Vec<u8>>> = OnceLock::new();
 /// The lines that were queued and are not written yet.
 static UNWRITTEN: AtomicUsize = AtomicUsize::new(0);
 
-/// The error output. A write never blocks or fails, and must be a whole line.
+/// A writer for stderr. A write never blocks or fails, and must be a whole line.
 pub struct ErrorOutput;
 
 impl Write for ErrorOutput {

@@ -1,5 +1,5 @@
 //! The command line of the program when it is called as `etcdutl`: commands on files and data directories, without a server.
-//! It reads no variables.
+//! It reads no environment variables.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -58,7 +58,7 @@ enum Command {
         #[arg(long, value_name = "DIRECTORY")]
         data_dir: PathBuf,
     },
-    /// Refused, with the reason
+    /// Not supported; prints the reason
     #[command(hide = true)]
     Migrate {
         #[arg(num_args = 0.., allow_hyphen_values = true)]
@@ -119,7 +119,7 @@ pub fn run(args: &[OsString]) -> ExitCode {
 }
 
 fn refuse_migration() -> Result<()> {
-    let message = "a data directory of Keystead is the same for all versions of etcd's API, and etcd cannot read it. To move \
+    let message = "a data directory of Keystead is the same for all versions of etcd's API, and etcd cannot read it. To migrate \
                    to etcd, save a snapshot and restore it with etcd's own etcdutl";
     Err(CommandError::new(Exit::Error, message))
 }

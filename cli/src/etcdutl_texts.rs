@@ -1,4 +1,4 @@
-//! The log lines and errors of etcdutl for which scripts look. They appear only under that program's name.
+//! The log lines and errors of etcdutl that scripts match. They are printed only when the binary is invoked as `etcdutl`.
 
 use std::fs::File;
 use std::io::{self, Read};

@@ -13,7 +13,8 @@ use crate::duration;
 #[derive(Args)]
 #[command(next_help_heading = "Global options")]
 pub struct GlobalOptions {
-    /// Folder with endpoints and certificates, from `keystead init` or `keystead cert user`. Its variable is KEYSTEAD_PROFILE
+    /// Directory with endpoints and certificates, created by `keystead init` or `keystead cert user`. Environment
+    /// variable: KEYSTEAD_PROFILE
     #[arg(long, global = true, value_name = "FOLDER", value_hint = clap::ValueHint::DirPath)]
     pub profile: Option<PathBuf>,
     /// Endpoints of the cluster, separated by commas
@@ -92,7 +93,7 @@ pub struct GlobalOptions {
     /// Interval of pings on an idle connection
     #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "6s")]
     pub keepalive_time: std::time::Duration,
-    /// Time limit for the answer to a ping
+    /// Time limit for the response to a ping
     #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "3s")]
     pub keepalive_timeout: std::time::Duration,
     /// Accepted but ignored: the server's own limit applies
@@ -136,7 +137,7 @@ const CONNECTION: [&str; 7] = [
 ];
 
 impl GlobalOptions {
-    /// Notes where the values came from, which decides what a profile replaces.
+    /// Records the source of each value, which determines the options that a profile overrides.
     pub fn note_sources(&mut self, matches: &ArgMatches) {
         let sources = CONNECTION
             .into_iter()
@@ -149,7 +150,7 @@ impl GlobalOptions {
         }
     }
 
-    /// Uses this profile, as if `--profile` named it.
+    /// Uses this profile, as if it had been specified with `--profile`.
     pub fn choose_profile(&mut self, folder: PathBuf) {
         self.profile = Some(folder);
         self.yield_to_profile(ValueSource::CommandLine);

@@ -1,4 +1,4 @@
-//! What the program answers to arguments that it does not run: help, and errors that suggest the nearest command or option.
+//! The output for arguments that do not run a command: help, and errors that suggest the most similar command or option.
 
 use std::ffi::OsString;
 use std::process::ExitCode;

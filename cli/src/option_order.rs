@@ -1,12 +1,12 @@
-//! Lets the options of a command stand before its name, as in etcd's programs: `etcdutl --data-dir D snapshot restore F`.
-//! Clap allows that only for global options, so a line that it refuses gets a second try in another order.
+//! Allows the options of a command to precede its name, as in etcd's tools: `etcdutl --data-dir D snapshot restore F`.
+//! Clap allows that only for global options, so a command line that it rejects is reordered and parsed again.
 
 use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Arg, Command};
 
-/// Returns the arguments with the command's name first, if that may mend `error`.
+/// Returns the arguments with the command's name first, if that may fix `error`.
 pub fn command_first(
     mut program: Command,
     args: &[OsString],

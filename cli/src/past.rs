@@ -1,4 +1,4 @@
-//! An argument that names a point in the history: a revision, or a time that the cluster turns into one.
+//! An argument that specifies a point in the history: a revision, or a time that the cluster resolves to a revision.
 
 use std::str::FromStr;
 
@@ -37,7 +37,7 @@ impl FromStr for Past {
 }
 
 impl Past {
-    /// The revision, or the last one that was made up to the time.
+    /// Returns the revision. A time resolves to the last revision created at or before it.
     ///
     /// # Errors
     /// The cluster cannot be reached, or does not know the time.
@@ -48,7 +48,7 @@ impl Past {
         }
     }
 
-    /// The revision, or the first one from the time on.
+    /// Returns the revision. A time resolves to the first revision created at or after it.
     ///
     /// # Errors
     /// As [`last`](Self::last).
@@ -62,10 +62,10 @@ impl Past {
         }
     }
 
-    /// The revision, where no cluster was asked for that of a time.
+    /// Returns the revision, for callers that cannot ask a cluster to resolve a time.
     ///
     /// # Errors
-    /// It is a time.
+    /// The argument is a time.
     pub fn revision(self) -> Result<i64> {
         match self {
             Self::Revision(revision) => Ok(revision),

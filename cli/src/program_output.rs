@@ -1,7 +1,7 @@
-//! Passes the output of a program on to that of this process, and keeps its end. `once` records it.
+//! Forwards the output of a child process to this process's output, and keeps its tail, which `once` records.
 //!
-//! A slow reader gets everything that the program wrote. A daemon that the program left behind may
-//! keep the pipes open for ever, so the copy does not depend on their end.
+//! A slow reader receives everything that the child wrote. A daemon that the child left behind may
+//! keep the pipes open indefinitely, so forwarding does not wait for them to close.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
@@ -24,7 +24,7 @@ const KEPT_BYTES: usize = 8192;
 /// How long other processes may still write to the pipes after the program has ended.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The copies of a program's standard output and error output, each on a thread.
+/// Forwards a child process's stdout and stderr, each on its own thread.
 pub struct ProgramOutput {
     kept: Arc<Mutex<Vec<u8>>>,
     /// Closing it tells the threads to end after the bytes that are in the pipes.
@@ -34,7 +34,7 @@ pub struct ProgramOutput {
 }
 
 impl ProgramOutput {
-    /// Connects the outputs of `command` to pipes. The pipes end only after `command` is dropped.
+    /// Connects the outputs of `command` to pipes. The pipes close only after `command` is dropped.
     ///
     /// # Errors
     /// The pipes could not be created.
@@ -69,8 +69,8 @@ impl ProgramOutput {
         })
     }
 
-    /// Waits until the output of a program that has ended is passed on. Returns the end of the
-    /// output, and the error if a part of it was lost. A reader that closes its pipe is no error.
+    /// Waits until the output of a child that has exited is forwarded. Returns the tail of the
+    /// output, and the error if part of it was lost. A reader that closes its pipe is not an error.
     /// A stop signal, now or before, ends the wait for a slow reader, with the error `Interrupted`.
     pub async fn finish(
         mut self,

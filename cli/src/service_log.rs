@@ -1,4 +1,4 @@
-//! The log of commands that run until they are stopped, on the error output.
+//! The log of long-running commands, written to stderr.
 
 use std::io;
 
@@ -12,7 +12,7 @@ use crate::warning_rate::WarningRate;
 /// Starts the log of the crate `own`. Other crates write only warnings, because some have a line for every request.
 ///
 /// # Errors
-/// The system refused a thread.
+/// The logging thread could not be started.
 pub fn start(own: &str) -> io::Result<()> {
     let levels = Targets::new()
         .with_default(Level::WARN)

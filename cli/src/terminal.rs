@@ -1,4 +1,4 @@
-//! Keeps text from acting on a terminal. Names, keys, values and the output of jobs come from other hosts, and their control
+//! Prevents terminal escape injection. Names, keys, values and the output of jobs come from other hosts, and their control
 //! characters could change the window, hide lines or fill the clipboard.
 
 use std::fmt::Write as _;
@@ -48,19 +48,19 @@ impl Write for Output {
     }
 }
 
-/// Prints a line to the error output.
+/// Prints a line to stderr.
 pub fn report(line: &str) {
     anstream::eprintln!("{}", escape(line.as_bytes()));
 }
 
-/// Prints a line about a command that continues. The line names this program, because another one may share the error
-/// output, and an output that is gone or full does not stop the command.
+/// Prints a notice from a command that keeps running. The line is prefixed with this binary's name, because a child process
+/// may share stderr. A closed or full stderr does not stop the command.
 pub fn notice(line: &str) {
     let line = format!("keystead: {}\n", escape(line.as_bytes()));
     let _ = ErrorOutput.write_all(line.as_bytes());
 }
 
-/// Spells out control characters and invalid UTF-8. Tabs and ends of lines stay. JSON stays valid, because it has the
+/// Escapes control characters and invalid UTF-8, except for tabs and line endings. JSON stays valid, because it has the
 /// characters below a space only in escaped form.
 pub fn escape(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());

@@ -22,10 +22,10 @@ const PERIOD: Duration = Duration::from_secs(10);
 pub struct WarningRate(Arc<Mutex<HashMap<String, u64>>>);
 
 impl WarningRate {
-    /// Starts the thread that ends the periods. Like the log, it lasts as long as the process.
+    /// Starts the thread that resets the counts after each period. Like the log, it lasts as long as the process.
     ///
     /// # Errors
-    /// The system refused a thread.
+    /// The thread could not be started.
     pub fn start() -> io::Result<WarningRate> {
         let rate = WarningRate::default();
         let counted = rate.clone();

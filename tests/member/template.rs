@@ -301,7 +301,7 @@ async fn what_needs_an_operator_ends_the_start_and_leaves_the_file() {
         (LIST, &[&lost], 6, "cannot write"),
         (LIST, &[&template], 128, "would replace its template"),
         (LIST, &[&file, "--mode=999"], 1, "an octal number"),
-        (LIST, &[&file, "--", "echo a b"], 127, "a word of its own"),
+        (LIST, &[&file, "--", "echo a b"], 127, "argument separately"),
     ];
     for (text, words, code, cause) in table {
         folder.write("template", text);

@@ -25,7 +25,7 @@ use crate::{duration, service_log};
 /// A restored state that is known only for a time this much before the wanted one is worth a warning.
 const TIME_TOLERANCE: Duration = Duration::from_secs(5);
 
-/// Keeps every change in a directory or a bucket, and restores any past state
+/// Backs up every change to a directory or a bucket, for point-in-time recovery
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead backup run s3://backups/production")]
 pub enum Backup {
@@ -34,7 +34,7 @@ pub enum Backup {
     /// Shows which revisions and times can be restored, and the gaps between them
     #[command(after_help = "Example: keystead backup list s3://backups/production")]
     List(Place),
-    /// Reads and replays the whole backup, and names what is missing or damaged
+    /// Reads and replays the whole backup, and reports missing or damaged data
     #[command(after_help = "Example: keystead backup verify s3://backups/production")]
     Verify(Readable),
 }
@@ -42,10 +42,10 @@ pub enum Backup {
 /// Where the backup is.
 #[derive(Args)]
 pub struct Place {
-    /// A directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX, with the settings in the variables
-    /// AWS_*, AZURE_* or GOOGLE_*
+    /// A directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX. A bucket is configured with the
+    /// environment variables AWS_*, AZURE_* or GOOGLE_*
     url: String,
-    /// If no variable has credentials for the bucket, ask the cloud's metadata service for those of this virtual machine
+    /// If no environment variable has credentials for the bucket, get this virtual machine's from the cloud metadata service
     #[arg(long)]
     instance_credentials: bool,
 }
@@ -60,7 +60,7 @@ pub struct Readable {
     identity: Vec<PathBuf>,
 }
 
-/// Stores a snapshot and then every change, until it is stopped
+/// Runs the backup agent, which stores a snapshot and then every change until it is stopped
 #[derive(Args)]
 #[command(
     after_help = "Example: keystead backup run /backup --retention 30d --http 127.0.0.1:9379"
@@ -68,16 +68,16 @@ pub struct Readable {
 pub struct Run {
     #[command(flatten)]
     place: Place,
-    /// How far back every state can be restored
+    /// Retention period: any state within it can be restored
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "7d")]
     retention: Duration,
-    /// The time between snapshots. A restore replays at most the changes of this time
+    /// Interval between snapshots. A restore replays at most the changes of one interval
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "6h")]
     snapshot_interval: Duration,
-    /// How long to collect changes for one write. Longer intervals make fewer objects and more lag
+    /// How long to batch changes before writing them. A longer interval creates fewer objects but increases the lag
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "1s")]
     write_interval: Duration,
-    /// Encrypt the data to this public key of age, which begins with age1. May be repeated
+    /// Encrypt the data to this age public key, which begins with age1. May be repeated
     #[arg(long, value_name = "RECIPIENT", value_delimiter = ',')]
     encrypt_to: Vec<Recipient>,
     /// The IP address and port for /metrics
@@ -85,7 +85,7 @@ pub struct Run {
     http: Option<SocketAddr>,
 }
 
-/// Creates a member of a new cluster, or a snapshot file, with the newest or a past state
+/// Restores the latest or a past state as a member of a new cluster, or as a snapshot file
 #[derive(Args)]
 #[command(
     after_help = "Example: keystead backup restore /backup --time '10m ago' --data-dir restored"
@@ -99,7 +99,7 @@ pub struct Restore {
     /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, '10m ago', or the output of `date`
     #[arg(long, value_name = "TIME", value_parser = moment::parse)]
     time: Option<Moment>,
-    /// Use only this chain. It is needed if a restored cluster has used a revision again
+    /// Use only this backup chain. Required if a restored cluster has reused a revision number
     #[arg(long, value_name = "ID")]
     chain: Option<ChainId>,
     /// Write a snapshot file instead of a data directory. Keystead and etcd can be restored from it
@@ -110,7 +110,7 @@ pub struct Restore {
 }
 
 impl Backup {
-    /// Only `run` needs the options about servers. The others must not ask for a password.
+    /// Only `run` uses the connection options. The other subcommands must not prompt for a password.
     pub async fn run(self, program: &str, globals: GlobalOptions) -> Result<()> {
         let printer = Printer::new(&globals.write_out, globals.hex)?;
         match self {
@@ -186,7 +186,7 @@ impl Restore {
         let restored = replay(&self.from.place, request(file.clone())).await?;
         if has_peers(&config) && restored.is_last && self.revision.is_some() {
             anstream::eprintln!(
-                "Warning: this is the last revision in the backup. If the backup still runs, it may add leases or users to \
+                "Warning: this is the last revision in the backup. If the backup agent is still running, it may add leases or users to \
                  it before the next member is restored"
             );
         }
@@ -217,7 +217,7 @@ async fn replay(place: &Place, request: backup::Request) -> Result<backup::Resto
     if let Some(span) = restored.unrelated.filter(|it| Some(*it) != restored.higher) {
         let (other, end) = (span.chain, span.last);
         anstream::eprintln!(
-            "Warning: chain {other} has another history, up to {end}. If that is the cluster that you want, restore with \
+            "Warning: chain {other} has a different history, up to {end}. If that is the cluster that you want, restore with \
              --chain {other}"
         );
     }

@@ -1,4 +1,4 @@
-//! `cert`: issues, renews, revokes and lists the certificates of users and members, in a folder of `init`.
+//! `cert`: issues, renews, revokes and lists the certificates of users and members, in a directory created by `init`.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use crate::terminal::report;
 /// The default time limit of a call. It leaves time to pass over the endpoints of dead members.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Adds users and members to a cluster of `keystead init`, and renews and revokes its certificates
+/// Adds users and members to a cluster created by `keystead init`, and renews and revokes its certificates
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead cert user cluster worker --prefix app/")]
 pub enum Cert {
@@ -32,14 +32,14 @@ pub enum Cert {
         after_help = "Example: keystead cert user cluster worker --prefix app/ --read-prefix config/"
     )]
     User {
-        /// The folder that `keystead init` wrote
+        /// The directory created by `keystead init`
         folder: PathBuf,
         /// Name of the user
         name: String,
-        /// Let the user read and write the keys that begin with this. May be repeated
+        /// Grant read and write access to the keys with this prefix. May be repeated
         #[arg(long, value_name = "PREFIX")]
         prefix: Vec<OsString>,
-        /// Let the user read the keys that begin with this. May be repeated
+        /// Grant read access to the keys with this prefix. May be repeated
         #[arg(long, value_name = "PREFIX")]
         read_prefix: Vec<OsString>,
         /// Grant this role. May be repeated
@@ -51,18 +51,18 @@ pub enum Cert {
         #[command(flatten)]
         validity: ValidityOption,
     },
-    /// Writes the profile FOLDER/admin again after it was lost. Needs no running member
+    /// Recreates a lost admin profile in FOLDER/admin. Does not need a running member
     #[command(after_help = "Example: keystead cert admin cluster")]
     Admin {
-        /// The folder that `keystead init` wrote
+        /// The directory created by `keystead init`
         folder: PathBuf,
         #[command(flatten)]
         validity: ValidityOption,
     },
-    /// Adds a member as a learner, and writes its folder. Once started, it gets its vote when it has caught up
+    /// Adds a member as a learner, and writes its directory. Once started, it is promoted when it has caught up
     #[command(after_help = "Example: keystead cert member cluster 10.0.0.4 --replace m3")]
     Member {
-        /// The folder that `keystead init` wrote
+        /// The directory created by `keystead init`
         folder: PathBuf,
         /// The name or address of its host, as [NAME=]HOST[:PORT]
         host: Host,
@@ -72,11 +72,11 @@ pub enum Cert {
         #[command(flatten)]
         validity: ValidityOption,
     },
-    /// Renews the certificates in the folder. Copy them to the hosts afterwards; no restart is needed
+    /// Renews the certificates in the directory. Copy them to the hosts afterwards; no restart is needed
     // These abbreviations are older than `revoke` and `rotate-ca`.
     #[command(after_help = "Example: keystead cert renew cluster", aliases = ["r", "re"])]
     Renew {
-        /// The folder that `keystead init` wrote
+        /// The directory created by `keystead init`
         folder: PathBuf,
         /// The members and profiles to renew [default: all]
         #[arg(value_name = "NAME")]
@@ -91,7 +91,7 @@ pub enum Cert {
     /// Revokes the certificates of users or members on all members, and closes their connections
     #[command(after_help = "Example: keystead cert revoke cluster worker")]
     Revoke {
-        /// The folder that `keystead init` wrote
+        /// The directory created by `keystead init`
         folder: PathBuf,
         /// The users and members [default: repeat all earlier revocations, as needed after a restore]
         #[arg(value_name = "NAME")]
@@ -99,22 +99,22 @@ pub enum Cert {
         /// Keep the key in FOLDER/NAME valid, and revoke only the earlier ones
         #[arg(long, requires = "names")]
         superseded: bool,
-        /// Revoke members even if the other running members are no quorum
+        /// Revoke members even if the remaining running members do not form a quorum
         #[arg(long, requires = "names")]
         force: bool,
     },
-    /// Replaces the certificate authorities in three steps. Copy the files to all hosts after each step
+    /// Rotates the certificate authorities (CAs) in three steps. Copy the files to all hosts after each step
     #[command(after_help = "Example: keystead cert rotate-ca cluster prepare")]
     RotateCa {
-        /// The folder that `keystead init` wrote
+        /// The directory created by `keystead init`
         folder: PathBuf,
         /// The step to perform
         step: Step,
     },
-    /// Lists when each certificate ends
+    /// Lists the certificates and when they expire
     #[command(after_help = "Example: keystead cert list cluster -w table")]
     List {
-        /// The folder that `keystead init` wrote, a member's folder or a profile
+        /// The directory created by `keystead init`, a member's directory or a profile
         folder: PathBuf,
     },
 }
@@ -241,7 +241,7 @@ async fn add_user(
     }
     if client.user(&name).await?.roles.is_empty() {
         report(
-            "The user has no role, so it may use no key until `keystead user grant-role` gives it one.",
+            "The user has no role, so it cannot access any key until you run `keystead user grant-role`.",
         );
     }
     Ok(())
@@ -267,8 +267,8 @@ async fn add_member(
         ));
     }
     printer.line(&format!(
-        "Added the learner {}{place}. It gets its vote when it has caught up.\n{}\
-         The profiles in {} have its endpoint now. Copy their file `endpoints` to where they are used.",
+        "Added the learner {}{place}. It is promoted to a voting member when it has caught up.\n{}\
+         The profiles in {} now include its endpoint. Copy their `endpoints` files to the clients that use them.",
         member.name,
         start_commands(std::slice::from_ref(&member)),
         path.display(),
@@ -293,7 +293,7 @@ async fn revoke(
     let cluster = Report::of(&options).await?.cluster;
     let members = cluster.as_ref().map_or(&[][..], |it| &it.members);
     if !force && costs_quorum(members, names) {
-        let message = "the other running members are no quorum, so nothing was revoked; start those that are down and \
+        let message = "the other running members do not form a quorum, so nothing was revoked; start those that are down and \
                        revoke one member at a time, or add --force";
         return Err(CommandError::new(Exit::Error, message));
     }

@@ -14,7 +14,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::{duration, service_log};
 
-/// Answers DNS queries and Prometheus's discovery with the registered services
+/// Serves the service registry over DNS and as Prometheus service discovery
 #[derive(Args)]
 #[command(
     after_help = "Example: keystead dns --prefix services/ & dig @127.0.0.1 -p 8600 api.keystead SRV"
@@ -23,25 +23,25 @@ pub struct Dns {
     /// The IP address and port for DNS over UDP and TCP
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8600")]
     listen: SocketAddr,
-    /// Serve the services below this prefix, under the rest of their names
+    /// Serve the services under this prefix. Their DNS names omit the prefix
     #[arg(long, default_value = "services/")]
     prefix: OsString,
-    /// The domain to answer for
+    /// The DNS domain to serve
     #[arg(long, default_value = "keystead")]
     domain: Domain,
-    /// How long clients may keep an answer, in whole seconds
+    /// TTL of the DNS records, in whole seconds
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0s")]
     ttl: Duration,
-    /// The most addresses in an A or AAAA answer. 1 spreads the calls of clients that sort addresses, as glibc does
+    /// Maximum number of addresses in an A or AAAA response. Use 1 to balance clients that sort addresses, as glibc does
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
     max_addresses: Option<u16>,
-    /// The name servers to ask for endpoints that have host names [default: those of this machine]
+    /// The name servers that resolve endpoints registered by host name [default: those of this machine]
     #[arg(long, value_name = "IP[:PORT]", value_parser = upstream, value_delimiter = ',')]
     upstream: Vec<SocketAddr>,
-    /// Look up no host names: answer with an alias alone
+    /// Do not resolve host names: respond with only an alias (CNAME)
     #[arg(long, conflicts_with = "upstream")]
     no_lookups: bool,
-    /// The IP address and port for /targets (Prometheus's discovery), /metrics, /health and /problems
+    /// The IP address and port for /targets (Prometheus service discovery), /metrics, /health and /problems
     #[arg(long, value_name = "ADDRESS")]
     http: Option<SocketAddr>,
 }

@@ -12,7 +12,7 @@ use crate::context::{Context, bytes};
 use crate::past::Past;
 use crate::terminal::{Output, report};
 
-/// Prints the keys of a prefix as JSON that can be edited and imported. Keys with leases are left out
+/// Prints the keys under a prefix as JSON that can be edited and imported. Keys with leases are omitted
 #[derive(Args)]
 #[command(after_help = "Example: keystead export config/ > config.json")]
 pub struct Export {

@@ -200,7 +200,7 @@ pub fn key_range(
     }
 }
 
-/// Returns true for a serializable read, which any member answers from its own data.
+/// Returns true for a serializable read, which any member serves from its local data.
 ///
 /// # Errors
 /// The value is neither `l` nor `s`.

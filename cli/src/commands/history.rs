@@ -35,7 +35,7 @@ pub struct History {
     /// Consistency: l (linearizable) or s (serializable, from the endpoint's own data, also without a quorum)
     #[arg(long, value_name = "l|s", default_value = "l")]
     consistency: String,
-    /// Make an upgraded cluster store times and authors from now on. Older releases cannot run it afterwards
+    /// Enable storing times and authors on an upgraded cluster. This prevents a downgrade to older releases
     #[arg(long, conflicts_with = "name")]
     enable: bool,
 }
@@ -114,8 +114,8 @@ fn explain(listing: &Listing, is_prefix: bool) {
     match listing.authors {
         Authors::Stored => {}
         Authors::Disabled => report(
-            "The cluster stores no times and authors yet. `keystead history --enable` makes it begin, and ends the way \
-             back to older releases",
+            "The cluster stores no times and authors yet. `keystead history --enable` enables them, but prevents a \
+             downgrade to older releases",
         ),
         Authors::Unsupported => {
             report("The server is etcd or an older Keystead, which stores no times and authors")

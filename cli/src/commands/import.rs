@@ -13,7 +13,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
 
-/// Writes those keys of an exported file that differ from the cluster's, all in one revision
+/// Imports an exported file: writes the keys that differ from the cluster's, all in one revision
 #[derive(Args)]
 #[command(after_help = "Example: keystead import config.json --prune --dry-run")]
 pub struct Import {
@@ -22,7 +22,7 @@ pub struct Import {
     /// Replace the file's prefix by this one
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<OsString>,
-    /// Delete the keys with the prefix that the file lacks, unless they have a lease
+    /// Delete the keys under the prefix that are not in the file, unless they have a lease
     #[arg(long)]
     prune: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `init`: writes the folders of a new cluster with TLS and users, and prints the commands that start it.
+//! `init`: writes the directories of a new cluster with mTLS and RBAC, and prints the commands that start it.
 
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::duration;
 use crate::output::Printer;
 use crate::terminal::report;
 
-/// Writes the certificates and configurations of a new cluster with TLS and users
+/// Generates the certificates and configuration files for a new cluster with mutual TLS (mTLS) and RBAC
 #[derive(Args)]
 #[command(after_help = "Example: keystead init cluster 10.0.0.1 10.0.0.2 10.0.0.3")]
 pub struct Init {
-    /// A new folder. It gets one folder for each member, the profile `admin`, and the authorities
+    /// The directory to create. It will contain a directory for each member, the `admin` profile, and the certificate authorities
     folder: PathBuf,
-    /// The name or address of each member's host, as [NAME=]HOST[:PORT]. A member takes PORT, by default 2379, and the next two
+    /// The name or address of each member's host, as [NAME=]HOST[:PORT]. A member uses PORT (default 2379) and the next two ports
     #[arg(value_name = "HOST", required = true, value_delimiter = ',')]
     hosts: Vec<Host>,
     #[command(flatten)]
@@ -45,7 +45,7 @@ impl Init {
         let members = ClusterFolder::create(&self.folder, &self.hosts, self.validity.or_default())?;
         if members.len().is_multiple_of(2) {
             report(
-                "Warning: an even number of members outlives no more failures than one member fewer",
+                "Warning: an even number of members tolerates no more failures than one member fewer",
             );
         }
         let admin = path::absolute(ClusterFolder::admin(&self.folder))?;
@@ -63,14 +63,14 @@ impl Init {
 /// Parses how long a certificate is valid.
 ///
 /// # Errors
-/// The text is not a duration, or not a possible one.
+/// The text is not a duration, or is out of range.
 pub fn validity(text: &str) -> Result<Duration, String> {
     let validity =
         duration::parse_with_days(text).map_err(|why| format!("{why}; write it like 365d"))?;
     check_validity(validity).map_err(|error| error.to_string())
 }
 
-/// The lines that bring members to their hosts and start them.
+/// The instructions for copying the members' directories to their hosts and starting the members.
 pub fn start_commands(members: &[NewMember]) -> String {
     let (mut copies, mut starts) = (String::new(), String::new());
     for member in members {
@@ -87,9 +87,9 @@ pub fn start_commands(members: &[NewMember]) -> String {
     match (copies.is_empty(), members.len()) {
         (true, 1) => format!("Start it:\n{starts}"),
         (true, _) => format!("Start each member in a terminal of its own:\n{starts}"),
-        (false, 1) => format!("Copy its folder to the host:\n{copies}Start it there:\n{starts}"),
+        (false, 1) => format!("Copy its directory to the host:\n{copies}Start it there:\n{starts}"),
         (false, _) => format!(
-            "Copy each member's folder to its host:\n{copies}Start each member there:\n{starts}"
+            "Copy each member's directory to its host:\n{copies}Start each member there:\n{starts}"
         ),
     }
 }
@@ -107,7 +107,7 @@ fn service_commands(members: &[NewMember]) -> String {
     )
 }
 
-/// A path as one word of a shell's command.
+/// Quotes a path as a single shell argument.
 pub fn quoted(path: &Path) -> String {
     let text = path.to_string_lossy();
     let is_plain = |letter: char| letter.is_alphanumeric() || "/-_.@+".contains(letter);

@@ -1,4 +1,4 @@
-//! `maintenance`: takes an instance or a host out of rotation, puts it back, and lists what is out.
+//! `maintenance`: takes an instance or a host out of rotation, puts it back, and lists those in maintenance.
 
 use std::ffi::OsString;
 
@@ -15,13 +15,13 @@ use crate::output::answer::Answer;
 pub enum Maintenance {
     /// Takes an instance, or all instances of a host, out of rotation until `maintenance end`
     #[command(after_help = "\
-Maintenance outlasts outages and restarts. Callers that ask DNS may need a few seconds to notice it.
+Maintenance persists across outages and restarts. Clients that use DNS may need a few seconds to notice it.
 
 Example: keystead maintenance start services/api 10.0.0.1:8080 --reason 'bad disk'")]
     Start {
         #[command(flatten)]
         target: Target,
-        /// Why, for others to read
+        /// The reason for the maintenance, shown to other users
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
     },
@@ -34,7 +34,7 @@ Without a prefix, the command reads every key of the store.
 
 Example: keystead maintenance list services/")]
     List {
-        /// The beginning of the services' names
+        /// List only services whose names have this prefix
         prefix: Option<OsString>,
     },
 }
@@ -46,10 +46,10 @@ pub struct Target {
     service: Option<OsString>,
     /// The address of the instance as it is registered, such as 10.0.0.1:8080
     address: Option<String>,
-    /// All instances whose address has this host, or whose process runs on a host of this name
+    /// All instances whose address contains this host, or whose process runs on a host with this name
     #[arg(long, conflicts_with = "service")]
     host: Option<String>,
-    /// With --host, the first part of the services' names
+    /// With --host, only services whose names have this prefix
     #[arg(long, default_value = "services/", conflicts_with = "service")]
     prefix: OsString,
 }
@@ -89,7 +89,7 @@ impl Target {
                 host,
             }),
             _ => Err(CommandError::arguments(
-                "name a service and an address, or a host with --host",
+                "specify a service and an address, or a host with --host",
             )),
         }
     }

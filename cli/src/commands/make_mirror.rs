@@ -43,7 +43,7 @@ pub struct MakeMirror {
     /// Copy only changes from this revision or time on, not the existing keys
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
     rev: Past,
-    /// Most changes in one transaction at the destination
+    /// Maximum number of changes in one transaction at the destination
     #[arg(long, value_name = "N", default_value_t = 128)]
     max_txn_ops: usize,
     /// Replace the prefix by this one

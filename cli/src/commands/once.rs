@@ -1,4 +1,4 @@
-//! `once`: runs a scheduled program on one of the hosts that start it. It also lists such jobs.
+//! `once`: runs a scheduled command on exactly one of the hosts that start it. It also lists such jobs.
 
 use std::convert::Infallible;
 use std::ffi::{OsStr, OsString};
@@ -35,21 +35,21 @@ const USAGE: &str =
 /// How long the job may take to start before the command checks whether an outage is the cause.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
 
-/// Runs a scheduled program on one of the hosts that start it
+/// Runs a scheduled command on only one of the hosts that start it
 #[derive(Args)]
 #[command(after_help = "\
-Start it on every host, for example from cron with the same expression. One host runs the program for each scheduled time, and the others do nothing.
-It waits for an earlier run and through an outage while the run is due, and fails if it has to skip the run.
-The exit code is the program's, or 0 if there was nothing to do.
+Run `once` on every host, for example from cron with the same expression. One host runs the command for each scheduled time, and the others do nothing.
+While the run is due, `once` waits for an earlier run to finish and for an unavailable cluster to recover. It fails if it has to skip the run.
+The exit code is the command's, or 0 if there was nothing to do.
 
 Example: keystead once --cron '0 3 * * *' --zone Europe/Berlin report -- make report")]
 pub struct Once {
-    /// The name of the job. With --list, the beginning of the jobs' names
+    /// The name of the job. With --list, a prefix of job names
     job: Option<OsString>,
-    /// Words that are no option, if `--` was forgotten
+    /// Extra positional arguments, which indicate a missing `--`
     #[arg(hide = true)]
     stray: Vec<OsString>,
-    /// The program to run, and its arguments
+    /// The command to run, and its arguments
     #[arg(last = true)]
     program: Vec<OsString>,
     /// The schedule as a cron expression, such as '0 3 * * *' or @monthly
@@ -61,19 +61,19 @@ pub struct Once {
     /// Instead of --cron: the length of a period, such as 10m, 1h or 7d
     #[arg(long, value_name = "DURATION", value_parser = period)]
     every: Option<Duration>,
-    /// Count periods by this host's clock, from multiples of --every in UTC, and not from the start of the last run
+    /// Align periods to multiples of --every in UTC, using this host's clock, instead of the start of the last run
     #[arg(long)]
     tick: bool,
-    /// With --tick, how long after these multiples the scheduler fires, such as 30m
+    /// With --tick, the offset from those multiples at which the scheduler fires, such as 30m
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_with_days, requires = "tick")]
     offset: Option<Duration>,
-    /// Run once for the tick at exactly this time, such as 2026-01-05T02:00:00Z, whatever the clock says
+    /// Run once for the tick at exactly this time, such as 2026-01-05T02:00:00Z, regardless of the current time
     #[arg(long, value_name = "TIME", value_parser = scheduled, conflicts_with = "offset")]
     scheduled: Option<SystemTime>,
     /// Run again for the same scheduled time or period if the last run failed or its host died
     #[arg(long)]
     retry: bool,
-    /// Seconds until the run of a dead or disconnected host ends
+    /// Seconds until the run of a crashed or disconnected host expires
     #[arg(long, value_name = "SECONDS", default_value_t = JobRun::TTL.as_secs(), value_parser = value_parser!(u64).range(1..))]
     ttl: u64,
     /// Show the jobs with the results and output of their last runs, and their skipped times
@@ -96,7 +96,7 @@ impl Once {
         // A format from the environment is meant for other commands, and must not stop a job.
         if context.printer.format != Format::Simple && context.has_format_option {
             let message =
-                "once passes on the program's output unchanged: --write-out applies only to --list";
+                "once forwards the command's output unchanged: --write-out applies only to --list";
             return Err(CommandError::arguments(message));
         }
         let client = context.client_for(Some(program))?;
@@ -171,7 +171,7 @@ impl Once {
 
 fn scheduled(text: &str) -> Result<SystemTime, &'static str> {
     moment::parse_universal(text).map(Into::into).ok_or(
-        "all hosts must name the same tick, so give its date and its zone, as in 2026-01-05T02:00:00Z",
+        "all hosts must specify the same tick, so include its date and its time zone, as in 2026-01-05T02:00:00Z",
     )
 }
 
@@ -248,7 +248,7 @@ async fn execute(
             .extend(format!("\n{}", ending.message).bytes());
     }
     if let Some(failure) = failure {
-        let message = format!("a part of the program's output was lost: {failure}");
+        let message = format!("part of the command's output was lost: {failure}");
         ending.output.extend(format!("\n{message}").bytes());
         if ending.code == 0 {
             ending.code = Exit::Io.code();

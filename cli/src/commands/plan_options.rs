@@ -14,10 +14,10 @@ pub struct PlanOptions {
     /// Only print what would be done
     #[arg(long)]
     dry_run: bool,
-    /// Use several revisions if the changes exceed one request. Readers can then see a part of them
+    /// Use several revisions if the changes do not fit in one request. Readers may then see a partial result
     #[arg(long)]
     split: bool,
-    /// Let a prefix without a final slash change its neighbours, as `app` matches `app2/db`
+    /// Allow a prefix without a trailing slash to change keys under similar prefixes: `app` also matches `app2/db`
     #[arg(long)]
     pub raw_prefix: bool,
 }

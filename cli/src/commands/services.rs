@@ -15,7 +15,7 @@ Without a prefix, the command reads every key of the store.
 
 Example: keystead services services/")]
 pub struct Services {
-    /// The beginning of the services' names
+    /// List only services whose names have this prefix
     prefix: Option<OsString>,
 }
 

@@ -75,7 +75,7 @@ pub struct NewMember {
     /// The member's name
     #[arg(long, value_name = "NAME", default_value_t = Config::default().name)]
     name: String,
-    /// The new data directory [default: NAME.keystead, or NAME.etcd if the program has the name of a tool of etcd]
+    /// The new data directory [default: NAME.keystead, or NAME.etcd if the binary is invoked under the name of an etcd tool]
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<OsString>,
     /// The directory in which the member will keep its log. It must be missing or empty
@@ -96,13 +96,13 @@ pub struct NewMember {
     /// Compact all revisions before the increased one. Needs --bump-revision
     #[arg(long)]
     mark_compacted: bool,
-    /// Let clients go on renewing their leases. Only safe if nothing was written after the restored state
+    /// Let clients continue to renew their leases. Only safe if nothing was written after the restored state
     #[arg(long)]
     pub(super) keep_leases: bool,
 }
 
 impl Snapshot {
-    /// Only `save` needs the options about servers. The others must not ask for a password.
+    /// Only `save` uses the connection options. The other subcommands must not prompt for a password.
     pub async fn run(self, program: &str, globals: GlobalOptions) -> Result<()> {
         match self {
             Snapshot::Save { args } => save(&args, Context::new(globals).await?).await,

@@ -28,7 +28,7 @@ const PROMOTION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The same for an abort, which calls the source a few times.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Shows the lag of a standby, and lets it take over from its source
+/// Shows the replication lag of a standby cluster, and performs a switchover or failover
 #[derive(Subcommand)]
 #[command(after_help = "\
 `keystead serve --standby-of URLS` starts a standby.
@@ -38,13 +38,14 @@ pub enum Standby {
     /// Shows the cluster's role and its lag. Fails if there is a problem
     #[command(after_help = "Example: keystead standby status -w json")]
     Status,
-    /// Stops the source's writes, waits for its last change, and makes the standby accept writes
+    /// Performs a switchover: stops writes on the source, waits for its last change, and makes the standby the primary
     #[command(after_help = "\
 The command is safe to repeat, and waits up to 15 minutes unless --command-timeout is given.
 
 Example: keystead --endpoints 10.0.1.1:2379 standby promote")]
     Promote {
-        /// Do not wait for the source, which must be gone. Its last writes may be lost, and no lease can be renewed
+        /// Fail over without waiting for the source, which must be down. Its last writes may be lost, and existing
+        /// leases cannot be renewed
         #[arg(long)]
         force: bool,
         /// With --force: add this to the revision, and compact all earlier ones. It must exceed the number of lost writes
@@ -62,10 +63,10 @@ If no other cluster has taken over, `keystead standby promote --force --bump-rev
 
 Example: keystead --endpoints 10.0.0.1:2379 standby demote")]
     Demote,
-    /// Ends a promotion that is under way or was interrupted, and lets the source accept writes again
+    /// Aborts a promotion that is in progress or was interrupted, and lets the source accept writes again
     #[command(after_help = "Example: keystead --endpoints 10.0.1.1:2379 standby abort")]
     Abort,
-    /// Lets a standby follow a source that has lost data, or a superseded primary pass its health check again
+    /// Resumes replication from a source that has lost data, or lets a superseded primary pass its health check again
     #[command(after_help = "\
 The standby compares itself with a new snapshot, and may then delete the keys that the source lacks. Save a snapshot first.
 
@@ -150,7 +151,7 @@ fn decode<A: Message + Default>(answer: Result<Bytes, Error>) -> Result<A> {
     match answer {
         Ok(answer) => A::decode(answer).map_err(|error| failed(error.to_string())),
         Err(error) if error.kind == Kind::Unimplemented => Err(failed(format!(
-            "{} is etcd or an older Keystead: --endpoints must name a cluster that can be a standby",
+            "{} is etcd or an older Keystead: --endpoints must specify a cluster that can be a standby",
             error.endpoint
         ))),
         Err(error) if error.outcome == Outcome::Unknown && error.kind != Kind::PermissionDenied => {

@@ -1,4 +1,4 @@
-//! `status`: prints the verdict on the cluster, and fails unless all is well.
+//! `status`: prints a diagnosis of the cluster, and fails unless the cluster is healthy.
 
 use clap::Args;
 use keystead_status::Report;
@@ -7,10 +7,10 @@ use crate::command_error::{CommandError, Result};
 use crate::context::Context;
 use crate::output::answer::Answer;
 
-/// Says whether the cluster is well, and if not, what to do
+/// Reports whether the cluster is healthy, and how to fix any problems
 #[derive(Args)]
 #[command(after_help = "\
-It asks every member, needs no quorum, and exits with 1 unless all is well.
+The command queries every member, does not need a quorum, and exits with 1 unless the cluster is healthy.
 
 Example: keystead status -w json")]
 pub struct StatusCommand {}

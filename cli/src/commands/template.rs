@@ -21,10 +21,10 @@ use crate::{duration, service_log, terminal};
 /// Far more than people write.
 const MAX_TEMPLATE_BYTES: u64 = 4 << 20;
 
-/// Keeps a file in step with services and keys, and reloads the program that reads it
+/// Renders a file from services and keys, keeps it up to date, and reloads the application that reads it
 #[derive(Args)]
 #[command(after_help = "\
-The template is in Jinja's language, with the functions service(NAME), services(PREFIX), key(NAME) and keys(PREFIX). The filters nginx, haproxy, yaml and shell quote a value. SIGHUP reads the template again.
+The template uses Jinja syntax, with the functions service(NAME), services(PREFIX), key(NAME) and keys(PREFIX). The filters nginx, haproxy, yaml and shell quote a value. SIGHUP reloads the template.
 
 Example: keystead template api.conf.j2 /etc/nginx/conf.d/api.conf -- nginx -s reload")]
 pub struct TemplateCommand {
@@ -32,7 +32,7 @@ pub struct TemplateCommand {
     template: PathBuf,
     /// The file to keep up to date. Without it, the text is printed once
     file: Option<PathBuf>,
-    /// The command to run after the file has changed, and its arguments. No shell reads them
+    /// The command to run after the file has changed, and its arguments. It is run without a shell
     #[arg(last = true, requires = "file")]
     reload: Vec<OsString>,
     /// A shell command that must succeed before the file is replaced. $1 is a temporary file with the new text
@@ -44,10 +44,10 @@ pub struct TemplateCommand {
     /// Render when nothing has changed for this long, or at the latest after four times as long
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "250ms")]
     settle: Duration,
-    /// The file's permissions, such as 640 [default: those that it has]
+    /// The file's permissions, such as 640 [default: its current permissions]
     #[arg(long, value_name = "OCTAL", value_parser = mode, requires = "file")]
     mode: Option<u32>,
-    /// Kill a check or reload command that takes longer
+    /// Timeout after which a check or reload command is killed
     #[arg(long, value_name = "DURATION", value_parser = time_limit, default_value = "30s")]
     reload_timeout: Duration,
 }
@@ -127,7 +127,7 @@ async fn load_on_hangup(path: &Path, mut signals: StopSignals, templates: watch:
 /// Users of other tools give the whole command as one word.
 fn check_reload(program: &OsString) -> Result<()> {
     check_installed(program).map_err(|error| match program.as_encoded_bytes().contains(&b' ') {
-        true => error.map_message(|it| format!("{it}; give each argument as a word of its own")),
+        true => error.map_message(|it| format!("{it}; pass each argument separately")),
         false => error,
     })
 }

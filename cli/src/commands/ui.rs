@@ -1,4 +1,4 @@
-//! `ui`: serves the page on this machine for the cluster at the endpoints, until it is interrupted.
+//! `ui`: serves the web UI on this machine for the cluster at the endpoints, until it is interrupted.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use crate::terminal::report;
 /// The default time limit of the page's calls. Counting a million keys can take etcd longer than a command may.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Shows the cluster in a browser, with these endpoints and credentials
+/// Serves the web UI locally, using these endpoints and credentials
 #[derive(Args)]
 #[command(after_help = "Example: keystead ui --endpoints 10.0.0.1:2379 --user root")]
 pub struct Ui {
-    /// The port on 127.0.0.1 at which to serve the page [default: a free one]
+    /// The port on 127.0.0.1 on which to serve the web UI [default: a free port]
     #[arg(long)]
     port: Option<u16>,
-    /// Let the page write and delete keys
+    /// Allow the web UI to write and delete keys
     #[arg(long)]
     allow_changes: bool,
 }
@@ -41,7 +41,7 @@ impl Ui {
         if let Some(failure) = ui.login_failure() {
             let cause = &failure.message;
             report(&format!(
-                "Warning: the login fails: {cause}. The page keeps trying; `keystead status` says what to do."
+                "Warning: the login fails: {cause}. The web UI keeps trying; `keystead status` says what to do."
             ));
         }
         context
@@ -49,8 +49,8 @@ impl Ui {
             .text_or_json(ui.link(), &serde_json::json!({ "url": ui.link() }))?;
         report("Open this link in a browser. Keep it to yourself: it acts with your credentials.");
         report(match self.allow_changes {
-            true => "The page may change the cluster. Ctrl-C stops it.",
-            false => "The page only reads, unless you add --allow-changes. Ctrl-C stops it.",
+            true => "The web UI may change the cluster. Ctrl-C stops it.",
+            false => "The web UI is read-only, unless you add --allow-changes. Ctrl-C stops it.",
         });
         match ui.serve().await {}
     }

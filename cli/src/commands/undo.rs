@@ -1,4 +1,4 @@
-//! `undo`: takes back a revision, or returns a prefix to an earlier state.
+//! `undo`: reverts a revision, or restores a prefix to an earlier state.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -15,24 +15,24 @@ use crate::context::{Context, bytes};
 use crate::past::Past;
 use crate::terminal::report;
 
-/// Takes back what a revision did, or returns a prefix to an earlier state
+/// Reverts the changes of a revision, or restores a prefix to an earlier state
 #[derive(Args)]
 #[command(after_help = "\
-All changes take one revision. Keys that have a later value or a lease are listed and stay as they are. The command is safe to repeat.
+All changes are applied in one revision. Keys that were modified later or have a lease are listed and left unchanged. The command is safe to repeat.
 
 Example: keystead undo 1042
 Example: keystead undo --prefix config/ '10m ago' --dry-run")]
 pub struct Undo {
-    /// The revision to take back. With --prefix, the revision or the time to return to
+    /// The revision to revert. With --prefix, the revision or time to restore
     #[arg(value_name = "REVISION|TIME")]
     when: Past,
-    /// Return all keys with this prefix to their state then. Without --force, only deleted keys return
+    /// Restore all keys with this prefix to their state at that point. Without --force, only deleted keys are restored
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<OsString>,
-    /// Take back only what the revision did to keys with this prefix
+    /// Revert only the revision's changes to keys with this prefix
     #[arg(long, value_name = "PREFIX", conflicts_with = "prefix")]
     within: Option<OsString>,
-    /// Also overwrite and delete what was written later
+    /// Also overwrite and delete keys that were written later
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -46,7 +46,7 @@ pub struct Undo {
     /// Use only this chain of the backup
     #[arg(long, value_name = "ID", requires = "backup")]
     chain: Option<ChainId>,
-    /// If no variable has credentials for the bucket, ask the cloud's metadata service for those of this virtual machine
+    /// If no environment variable has credentials for the bucket, get this virtual machine's from the cloud metadata service
     #[arg(long, requires = "backup")]
     instance_credentials: bool,
 }
@@ -97,7 +97,7 @@ impl Undo {
         let done = self.options.carry_out(context, plan).await?;
         match (done.items.is_empty(), done.unchanged, &self.prefix) {
             (true, _, Some(_)) => report(&format!(
-                "The prefix is as it was after revision {revision}. `keystead undo {revision}` takes that revision back"
+                "The prefix is as it was after revision {revision}. `keystead undo {revision}` reverts that revision"
             )),
             (true, 0, None) => report(&format!("Revision {revision} changed no such key")),
             _ => {}

@@ -1,4 +1,4 @@
-//! `watch`: prints every change of a key or range, and can run a program for each. With `-i` it
+//! `watch`: prints every change of a key or range, and can run a command for each. With `-i` it
 //! reads commands from the standard input, which start watches and request progress.
 
 use std::ffi::OsString;
@@ -43,16 +43,16 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(20);
 /// Prints every change of a key or a range of keys
 #[derive(Args)]
 #[command(after_help = "\
-ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can replace the arguments. If a program is given, it runs once for every change, one at
+ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can replace the arguments. If a command is given, it runs once for every change, one at
 a time, with ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE set. With -i, a line such as
-`watch KEY --prefix` starts a watch, and `progress` prints how far all watches are.
+`watch KEY --prefix` starts a watch, and `progress` prints the revision that all watches have reached.
 
 Example: keystead watch config/ --prefix --rev 1 -- sh -c 'echo $ETCD_WATCH_KEY'")]
 pub struct Watch {
     /// The key, and the end of the range (not included)
     #[arg(value_names = ["KEY", "RANGE_END"], num_args = 0..)]
     args: Vec<OsString>,
-    /// Program to run for every change
+    /// Command to run for every change
     #[arg(last = true, value_name = "PROGRAM")]
     program: Vec<OsString>,
     /// Read commands from the standard input

@@ -16,7 +16,7 @@ const FORMS: &str =
 pub struct Moment {
     /// The time.
     pub time: DateTime<Utc>,
-    /// Whether the same text means another time when it is parsed again.
+    /// Whether the text is relative to the current time, so that parsing it later gives a different result.
     pub is_relative: bool,
 }
 

@@ -44,7 +44,7 @@ impl Abbreviation {
         let local = offsets.clone().find(|offset| Some(*offset) == local);
         local.or(usual).ok_or_else(|| {
             let name = name.to_uppercase();
-            format!("{name} names several time zones: give the offset instead, such as +01:00")
+            format!("{name} matches several time zones: give the offset instead, such as +01:00")
         })
     }
 }

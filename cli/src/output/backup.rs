@@ -1,4 +1,4 @@
-//! What a continuous backup can restore, which etcdctl does not have: lines, rows for tables, and JSON.
+//! Formats the restorable ranges of a continuous backup as lines, table rows and JSON. etcdctl has no equivalent.
 
 use std::io::{self, Write};
 

@@ -1,4 +1,4 @@
-//! When certificates end, which etcdctl does not tell: rows for lines and tables, and JSON.
+//! Formats the expiry dates of certificates as lines, table rows and JSON. etcdctl has no equivalent.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,4 @@
-//! Parses the arguments of `serve` and the `ETCD_*` variables into one set of flag values, as Go's
+//! Parses the arguments of `serve` and the `ETCD_*` environment variables into one set of flag values, as Go's
 //! flag package and etcd do. It knows the table of flags, but not what their values mean.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use crate::serve::given::{self, Given, Origin, Refusal, variable};
 use crate::serve::security_settings::concerns_security;
 use crate::serve::value::{self, Kind};
 
-/// Why the arguments start no member.
+/// The reason why the arguments do not start a member.
 #[derive(Debug)]
 pub enum Unusable {
     /// The user asked for this help.
@@ -78,7 +78,7 @@ fn arg(name: &'static str, kind: Kind) -> Arg {
 }
 
 /// Parses the arguments (without the program's name) and the environment, or the configuration file
-/// that they name.
+/// that they specify.
 ///
 /// # Errors
 /// See [`Unusable`].
@@ -163,7 +163,7 @@ fn refuse_ignored_security(
             _ => file.text(flag.name).is_none(),
         };
         if ignored.is_changed(flag.name) && is_missing {
-            return Err(format!("{written} would be ignored beside --config-file; move this security setting into the file").into());
+            return Err(format!("{written} would be ignored with --config-file; move this security setting into the file").into());
         }
     }
     Ok(())

@@ -1,5 +1,5 @@
-//! Builds the validated [`Config`] from the flag values. It knows no single flag: it sets the fields
-//! that flags name, and lets each file in `flags/` read the rest. Only `serve` calls it.
+//! Builds the validated [`Config`] from the flag values. It has no code for individual flags: it sets the fields
+//! that flags are bound to, and lets each file in `flags/` read the rest. Only `serve` calls it.
 
 use keystead_server::Config;
 

@@ -1,5 +1,5 @@
 //! Reads the file of `--config-file`, in etcd's YAML format, into the same flag values as flags and
-//! variables.
+//! environment variables.
 //!
 //! As in etcd, keys are the names of flags in any case, unknown keys have no effect, and null
 //! counts as absent. An unknown key that concerns security is an error. Values must have the flag's

@@ -57,7 +57,7 @@ pub const fn flag(
     Flag::new(name, Value::Stated(kind, default), Effect::Configures(help))
 }
 
-/// Declares a flag whose default stands elsewhere. `default` gets the default configuration.
+/// Declares a flag whose default is derived from the default configuration, which is passed to `default`.
 pub const fn derived(
     name: &'static str,
     kind: Kind,

@@ -1,4 +1,4 @@
-//! The flag values of `serve`, with the source of each. The parsers of arguments, variables and the
+//! The flag values of `serve`, with the source of each. The parsers of arguments, environment variables and the
 //! configuration file fill it, and the files in `flags/` read it.
 
 use std::collections::BTreeMap;
@@ -17,14 +17,14 @@ pub struct Given {
     values: BTreeMap<&'static str, Vec<Value>>,
     /// The names that were used, by the name without `experimental-`.
     written: BTreeMap<&'static str, &'static str>,
-    /// Warnings about flags without effect and unknown variables. They are logged once the log is
+    /// Warnings about flags without effect and unknown environment variables. They are logged once the log is
     /// set up.
     pub warnings: Vec<String>,
     /// The keys of the configuration file that concern security and would have no effect, each with the reason.
     pub ignored_security: Vec<(String, &'static str)>,
     /// The configuration file, if all values come from one.
     pub file: Option<String>,
-    /// Whether that file asks that relative paths count from its folder.
+    /// Whether that file specifies that relative paths are resolved against its directory.
     pub has_paths_from_file: bool,
     /// Print the version instead of starting a member.
     pub version: bool,
@@ -119,7 +119,7 @@ impl Given {
         Ok(true)
     }
 
-    /// Makes the relative paths of certificates, keys and directories count from `folder`.
+    /// Resolves the relative paths of certificates, keys and directories against `folder`.
     pub fn resolve_paths(&mut self, folder: &Path) {
         const ENDINGS: [&str; 5] = ["-file", "-dir", "-cacert", "-cert", "-key"];
         let flags = self.values.iter_mut();
@@ -131,10 +131,10 @@ impl Given {
         }
     }
 
-    /// Gives each password flag the contents of the file that its twin `--NAME-file` specifies.
+    /// Sets each password flag to the contents of the file that the corresponding `--NAME-file` flag specifies.
     ///
     /// # Errors
-    /// Both flags are set, or the file cannot be read. The text has no value, which may be the password itself.
+    /// Both flags are set, or the file cannot be read. The message omits the value, which may be the password itself.
     pub fn read_password_files(&mut self) -> Result<(), Refusal> {
         for name in ["standby-password", "discovery-password"] {
             let Some(file) = self.text(&format!("{name}-file")) else {
@@ -208,7 +208,7 @@ impl Given {
         self.parse(name, value::switch)
     }
 
-    /// Returns a warning for each of these flags that asks for more than its default. `why` continues
+    /// Returns a warning for each of these flags that is set to a non-default value. `why` continues
     /// the sentence `--name has no effect`.
     pub fn unused<'a>(&self, names: impl IntoIterator<Item = &'a str>, why: &str) -> Vec<String> {
         let changed = names.into_iter().filter(|name| self.is_changed(name));

@@ -1,5 +1,5 @@
-//! What a member says to the person who starts it in a terminal: where it listens, where its data are, and what to try next.
-//! `serve` prints it in place of the log's entries about the start. Programs that read the log never see it.
+//! The startup message of a member that runs in a terminal: where it listens, where its data is, and what to try next.
+//! `serve` prints it instead of the startup log entries. Tools that parse the log never see it.
 
 use std::io::{self, Write as _};
 use std::path::{self, Path, PathBuf};
@@ -104,7 +104,9 @@ impl Greeting {
     fn cause_of_wait(&self) -> Option<&'static str> {
         self.has_peers.then_some(match self.joins {
             true => "It serves clients as soon as it has caught up with its cluster.",
-            false => "A new cluster serves clients as soon as most of its members run.",
+            false => {
+                "A new cluster serves clients as soon as a majority of its members are running."
+            }
         })
     }
 
@@ -144,7 +146,7 @@ impl Greeting {
             }
             _ => format!("{} ui", self.command(addresses)),
         };
-        format!("Look at it in a browser: {way}\n")
+        format!("Open the web UI: {way}\n")
     }
 
     /// The beginning of a command that works as it is printed, except for the names of a user's certificate.
@@ -323,7 +325,7 @@ mod tests {
                 true => format!("keystead{options} ui"),
                 false => format!("{}/ui/", url.replace("0.0.0.0", "127.0.0.1")),
             };
-            assert_eq!(lines[2], format!("Look at it in a browser: {page}"));
+            assert_eq!(lines[2], format!("Open the web UI: {page}"));
         }
     }
 

@@ -190,7 +190,7 @@ fn run(start: Start) -> ExitCode {
     let member = match RunningMember::start(start.config, stopping) {
         Ok(member) => member,
         Err(StartError::Interrupted) => {
-            info!("stopped before it served");
+            info!("stopped before serving clients");
             return match received.recv() {
                 Ok(Ending::Signal(signal)) => leave(signal),
                 Ok(Ending::StdinEnded) => ExitCode::SUCCESS,
@@ -211,7 +211,7 @@ fn run(start: Start) -> ExitCode {
     let following = match following.transpose() {
         Ok(following) => following,
         Err(error) => {
-            error!(%error, "could not begin to follow the source");
+            error!(%error, "could not start replication from the source");
             member.shutdown();
             return ExitCode::from(1);
         }
@@ -242,7 +242,7 @@ fn run(start: Start) -> ExitCode {
     let ending = received.recv().unwrap_or(Ending::Removed);
     match ending {
         Ending::Signal(signal) => info!(signal, "received signal; shutting down"),
-        Ending::StdinEnded => info!("standard input ended; shutting down"),
+        Ending::StdinEnded => info!("standard input closed; shutting down"),
         Ending::Removed => error!(
             "the member has been permanently removed from the cluster: its data directory must not be used again"
         ),

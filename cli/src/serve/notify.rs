@@ -1,4 +1,4 @@
-//! Tells a service manager that the member is ready, in the protocol of sd_notify(3).
+//! Notifies a service manager that the member is ready, using the sd_notify(3) protocol.
 
 use std::env;
 use std::io;
@@ -10,7 +10,7 @@ use keystead_platform::unix_socket_address;
 /// How long a manager whose queue is full may delay the member.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sends the message to the socket that `NOTIFY_SOCKET` names. Does nothing without one.
+/// Sends the message to the socket that `NOTIFY_SOCKET` specifies. Does nothing if it is not set.
 ///
 /// # Errors
 /// The socket does not exist or does not take the message.

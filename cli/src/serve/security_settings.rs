@@ -1,4 +1,4 @@
-//! Recognizes the settings that protect a member. etcd ignores unknown keys in its file, and all flags beside the file.
+//! Recognizes security settings. etcd ignores unknown keys in its configuration file, and all flags given alongside that file.
 //! If such a setting concerns security, the member would run with less protection than its operator believes, so it does not
 //! start.
 
@@ -17,7 +17,7 @@ pub fn concerns_security(name: &str) -> bool {
     words.any(|word| WORDS.contains(&word)) || STEMS.iter().any(|stem| name.contains(stem))
 }
 
-/// The number of the line on which the key with this dotted path stands. The YAML parser keeps no positions.
+/// Returns the line number of the key with this dotted path. The YAML parser keeps no positions.
 pub fn line_of(text: &str, path: &str) -> Option<usize> {
     let lines = Vec::from_iter(text.lines());
     let mut found = 0;

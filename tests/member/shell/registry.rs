@@ -487,7 +487,7 @@ async fn a_mistaken_registration_is_explained_and_starts_nothing() {
             "open no.pem",
         ),
         ("api a:1 -- no-such-program", 127, "not found in"),
-        ("api 0.0.0.0:80 -- ./Cargo.toml", 126, "names no host"),
+        ("api 0.0.0.0:80 -- ./Cargo.toml", 126, "specifies no host"),
     ] {
         let (code, output, errors) =
             run(&server, &format!("register {arguments} -- echo ran")).await;

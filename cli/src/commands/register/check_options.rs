@@ -16,25 +16,26 @@ use crate::command_error::{CommandError, Result};
 #[command(next_help_heading = "Health check")]
 #[command(group(ArgGroup::new("checks").args(["check", "check_command"]).multiple(true)))]
 pub(super) struct CheckOptions {
-    /// Register the address only while this answers: http[s]://HOST:PORT/PATH, tcp://HOST:PORT or grpc[s]://HOST:PORT[/SERVICE]. Of several checks, all must pass
+    /// Register the address only while this health check passes: http[s]://HOST:PORT/PATH, tcp://HOST:PORT or
+    /// grpc[s]://HOST:PORT[/SERVICE]. If repeated, all checks must pass
     #[arg(long, value_name = "URL")]
     check: Vec<String>,
-    /// Register the address only while this shell command ends with 0. It may be repeated
+    /// Register the address only while this shell command exits with 0. May be repeated
     #[arg(long, value_name = "COMMAND", value_parser = script)]
     check_command: Vec<String>,
-    /// A header for the checks over HTTP and gRPC, such as 'Host: api.example.com'. It may be repeated
+    /// A header for HTTP and gRPC checks, such as 'Host: api.example.com'. May be repeated
     #[arg(long, value_name = "NAME: VALUE", value_parser = header, requires = "check")]
     check_header: Vec<(String, String)>,
-    /// Time from one check to the next [default: 2s]
+    /// Interval between checks [default: 2s]
     #[arg(long, value_name = "DURATION", value_parser = time, requires = "checks")]
     check_interval: Option<Duration>,
-    /// A check that takes longer has failed [default: 2s]
+    /// Timeout of a check [default: 2s]
     #[arg(long, value_name = "DURATION", value_parser = time, requires = "checks")]
     check_timeout: Option<Duration>,
-    /// The address leaves after this many failed checks in a row [default: 3]
+    /// Take the address out of rotation after this many consecutive failed checks [default: 3]
     #[arg(long, value_name = "N", value_parser = count, requires = "checks")]
     failure_threshold: Option<u32>,
-    /// The address returns after this many passed checks in a row [default: 1]
+    /// Put the address back into rotation after this many consecutive passed checks [default: 1]
     #[arg(long, value_name = "N", value_parser = count, requires = "checks")]
     success_threshold: Option<u32>,
     /// File with the CA certificates that the check trusts instead of the system's

@@ -1,4 +1,4 @@
-//! The checks of one endpoint: URLs and commands, which run side by side and must all pass.
+//! The health checks of one endpoint: URLs and commands, which run concurrently and must all pass.
 
 use std::process::Command;
 use std::sync::Arc;

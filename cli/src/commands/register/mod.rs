@@ -1,6 +1,6 @@
-//! `register`: keeps an address in the registry while a program runs and its check passes, or until the command is
-//! stopped. The program does not depend on the cluster: it starts and continues while no member answers.
-//! `file` does the same for many addresses, without a program.
+//! `register`: keeps an address in the registry while an application runs and its health check passes, or until
+//! `register` is stopped. The application does not depend on the cluster: it starts and keeps running while no member responds.
+//! `file` does the same for many addresses, without running an application.
 
 mod check_options;
 mod checks;
@@ -35,10 +35,10 @@ use presence::{Presence, show_client_errors};
 /// seconds that `docker stop` allows.
 const DEFAULT_DRAIN: Duration = Duration::from_secs(5);
 
-/// Keeps an address in the service registry while a program runs and is healthy
+/// Keeps an address in the service registry while an application runs and is healthy
 #[derive(Args)]
 #[command(after_help = "\
-SIGTERM and Ctrl-C withdraw the address, wait for --drain, and then stop the program. The command ends with the program's exit code. Without a program, it runs until it is stopped. With --file, it follows the file's changes, and SIGHUP reloads it at once.
+SIGTERM and Ctrl-C deregister the address, wait for --drain, and then stop the application. `register` exits with the application's exit code. Without an application, it runs until it is stopped. With --file, it reloads the file when it changes, or immediately on SIGHUP.
 
 Example: keystead register services/api 10.0.0.1:8080 --check http://127.0.0.1:8080/health -- ./api --port 8080")]
 pub struct RegisterCommand {
@@ -48,28 +48,28 @@ pub struct RegisterCommand {
     /// The address at which callers reach it, such as 10.0.0.1:8080
     #[arg(value_parser = address, required_unless_present = "file")]
     address: Option<String>,
-    /// Words that are no option, if `--` was forgotten
+    /// Extra positional arguments, which indicate a missing `--`
     #[arg(hide = true)]
     stray: Vec<OsString>,
-    /// The program to run, and its arguments
+    /// The application to run, and its arguments
     #[arg(last = true)]
     program: Vec<OsString>,
-    /// JSON to store with the address. Clients choose by its fields `weight` and `zone`
+    /// JSON metadata to store with the address. Clients use its `weight` and `zone` fields for load balancing
     #[arg(long, value_name = "JSON", value_parser = metadata)]
     metadata: Option<Value>,
-    /// A tag by which callers can choose this address, such as primary. It may be repeated
+    /// A tag by which clients can select this address, such as primary. May be repeated
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
-    /// How long the address stays after this command was killed or its host died
+    /// How long the address stays registered after this command is killed or its host fails
     #[arg(long, value_name = "DURATION", value_parser = values::ttl, default_value = "10s")]
     ttl: Duration,
-    /// How long to wait after withdrawing the address [default: 5s with a program, otherwise 0]
+    /// How long to wait after deregistering the address [default: 5s with an application, otherwise 0]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     drain: Option<Duration>,
     /// Register all services that this YAML file lists, instead of one
     #[arg(long, value_name = "FILE", conflicts_with_all = ["service", "program", "metadata", "tags", "ttl", "CheckOptions"])]
     file: Option<PathBuf>,
-    /// Only look for mistakes in the file
+    /// Only validate the file
     #[arg(long, requires = "file", conflicts_with = "service")]
     validate: bool,
     #[command(flatten)]

@@ -1,5 +1,5 @@
-//! The address of `register` in the registry: registers it as soon as the cluster answers, reports each change of its
-//! state on the error output, and takes it out again.
+//! Manages the registry entry of `register`: registers the address as soon as the cluster responds, reports each
+//! state change on stderr, and deregisters the address.
 
 use std::future::pending;
 use std::time::Duration;
@@ -191,7 +191,7 @@ impl Presence {
         let address = &self.name;
         notice(&match withdrawn {
             Ok(()) if self.was_lost => {
-                format!("{address} may stay until the cluster ends its lost lease")
+                format!("{address} may stay until its lost lease expires")
             }
             Ok(()) => format!("withdrew {address}"),
             Err(error) => format!("{address} stays until its lease expires: {}", error.message),

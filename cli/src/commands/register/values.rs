@@ -28,7 +28,7 @@ pub(super) fn judge_address(address: &str) -> Result<(), Objection> {
         BadAddress::Name(BadName::Character(letter)) if letter.is_alphanumeric() => return Ok(()),
         BadAddress::Port | BadAddress::Suffix => "has no port from 1 to 65535 after its colon",
         _ if bad == BadAddress::NoHost || address.parse::<u16>().is_ok() => {
-            "names no host, so callers on other hosts cannot reach it"
+            "specifies no host, so callers on other hosts cannot reach it"
         }
         _ => "has a host that is neither a name nor an IP address",
     };

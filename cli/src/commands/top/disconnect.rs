@@ -1,4 +1,4 @@
-//! `top disconnect`: closes the connections of a client at all members.
+//! `top disconnect`: closes the connections of a client on all members.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -18,7 +18,7 @@ const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
 #[command(
     group = ArgGroup::new("client").args(["address", "of_user"]).required(true).multiple(true),
     after_help = "\
-Most clients connect again at once. To keep one out, delete its user: `keystead user delete NAME`.
+Most clients reconnect immediately. To block a client, delete its user: `keystead user delete NAME`.
 
 Example: keystead top disconnect 10.0.0.7 --of-user billing"
 )]
@@ -29,7 +29,7 @@ pub(super) struct Disconnect {
     /// Only the connections of this user
     #[arg(long, value_name = "NAME")]
     of_user: Option<String>,
-    /// Only the connections of this program
+    /// Only the connections of this application
     #[arg(long, value_name = "NAME")]
     of_program: Option<String>,
 }

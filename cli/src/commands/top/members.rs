@@ -1,4 +1,4 @@
-//! Reaches each member of the cluster by itself, and explains why one has not answered. The user's endpoints come first,
+//! Connects to each member separately, and explains why a member did not respond. The user's endpoints are tried first,
 //! because they also work through a tunnel.
 
 use std::collections::{BTreeMap, HashMap};

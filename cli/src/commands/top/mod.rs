@@ -1,4 +1,4 @@
-//! `top`: shows who loads the cluster and what fills its store, and disconnects clients.
+//! `top`: shows which clients cause load and which keys use storage, and disconnects clients.
 
 mod disconnect;
 mod members;
@@ -29,30 +29,30 @@ const SPACE: &str = "/keystead.top.Top/Space";
 /// Shorter intervals would only make this command the busiest client.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Shows the busiest clients and keys of all members, and what fills the store
+/// Shows the busiest clients and keys of all members, and which prefixes use the most storage
 #[derive(Args)]
 #[command(after_help = "\
-Rates are those of the last 5 to 10 seconds. On a terminal the view is renewed until Ctrl-C. In a pipe, or with -w json, \
-one sample is printed. With authentication, it needs root.
+Rates are averaged over the last 5 to 10 seconds. On a terminal the view is refreshed until Ctrl-C. In a pipe, or with -w json, \
+one sample is printed. If authentication is enabled, the root role is required.
 
 Example: keystead top --sort bytes")]
 pub struct Top {
-    /// The order of the clients. `bytes` orders the keys too
+    /// Sort order of the clients. `bytes` also sorts the keys
     #[arg(long, value_enum, default_value = "calls")]
     sort: Order,
-    /// List each connection by itself, with its port
+    /// List each connection separately, with its port
     #[arg(long)]
     connections: bool,
-    /// Show what fills the store below this prefix
+    /// Show the storage usage under this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: OsString,
-    /// The most rows of each table [default: what fits the terminal; 20 in a pipe; all in JSON]
+    /// Maximum number of rows in each table [default: what fits the terminal; 20 in a pipe; all in JSON]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
     /// Print one sample, also on a terminal
     #[arg(long)]
     once: bool,
-    /// How often to renew the view
+    /// Refresh interval of the view
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "2s")]
     interval: Duration,
     #[command(subcommand)]

@@ -1,4 +1,4 @@
-//! A sample of `top` as JSON. Keys are text, with `\xNN` for what is not.
+//! Formats a sample of `top` as JSON. Keys are strings, with `\xNN` escapes for bytes that are not text.
 
 use keystead_proto::top::Usage;
 use serde_json::{Value, json};

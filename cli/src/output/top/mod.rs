@@ -21,7 +21,7 @@ const DEFAULT_ROWS: usize = 20;
 pub struct Sample {
     /// The names of the members whose clients are counted.
     pub members: Vec<String>,
-    /// Sentences about what the sample lacks.
+    /// Messages that explain which data is missing from the sample.
     pub missing: Vec<String>,
     /// The busiest first.
     pub clients: Vec<ClientRates>,
@@ -30,7 +30,7 @@ pub struct Sample {
     pub space: Option<Space>,
 }
 
-/// A client at all members. Fractions are for each second.
+/// The load of one client, summed over all members. Floating-point fields are rates per second.
 #[derive(Default)]
 pub struct ClientRates {
     /// Empty for the sum of the clients that are not listed.
@@ -50,7 +50,7 @@ pub struct ClientRates {
     pub renewed_leases: u64,
 }
 
-/// A key or a prefix at all members, for each second.
+/// The per-second load on a key or a prefix, summed over all members.
 #[derive(Default)]
 pub struct PathRates {
     /// Empty for all keys that are not listed.
@@ -60,17 +60,17 @@ pub struct PathRates {
     pub bytes: f64,
 }
 
-/// What fills the store below a prefix.
+/// The storage usage under a prefix.
 pub struct Space {
     pub prefix: Bytes,
     pub measured: SpaceResponse,
 }
 
 impl Sample {
-    /// A sample that has nothing but the cause.
+    /// An empty sample that reports only why no member responded.
     pub fn failed(cause: &str) -> Sample {
         Sample {
-            missing: vec![format!("No member answers: {cause}")],
+            missing: vec![format!("No member responds: {cause}")],
             ..Sample::default()
         }
     }

@@ -1,4 +1,5 @@
-//! A sample of `top` as lines for people. Numbers stand first in each table, so a narrow terminal cuts only names.
+//! Formats a sample of `top` as human-readable lines. Numbers come first in each table, so a narrow terminal truncates
+//! only names.
 
 use anstyle::{AnsiColor, Style};
 use keystead_proto::top::Usage;

@@ -55,7 +55,7 @@ pub const FLAGS: &[Flag] = &[
 /// An invalid value, or a key file that cannot be read or does not fit the algorithm.
 pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     if config.requires_auth && !config.users_from_certificates {
-        let sentence = "--require-auth needs --cert-file, --key-file and --client-cert-auth: only a certificate can name \
+        let sentence = "--require-auth needs --cert-file, --key-file and --client-cert-auth: only a certificate can identify \
                         a user without a password";
         return Err(sentence.to_owned().into());
     }

@@ -55,7 +55,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "force-new-cluster",
         |config| &mut config.consensus.force_new_cluster,
-        "Makes this member a new cluster of its own with its data. The other members are removed for good",
+        "Makes this member a new cluster of its own with its data. The other members are removed permanently",
     ),
     derived(
         "advertise-client-urls",

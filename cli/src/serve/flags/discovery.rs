@@ -33,13 +33,13 @@ pub const FLAGS: &[Flag] = &[
         "discovery-token",
         Kind::Text,
         "",
-        "Name of the new cluster there, and its --initial-cluster-token. The key /_etcd/registry/TOKEN/_config/size holds the number of members",
+        "Name of the new cluster in the discovery service, and its --initial-cluster-token. The key /_etcd/registry/TOKEN/_config/size holds the number of members",
     ),
     flag(
         "discovery-user",
         Kind::Text,
         "",
-        "User there, as name or name:password",
+        "User for the discovery service, as name or name:password",
     ),
     flag(
         "discovery-password",
@@ -57,13 +57,13 @@ pub const FLAGS: &[Flag] = &[
         "discovery-cacert",
         Kind::Text,
         "",
-        "PEM file with the authorities of those endpoints",
+        "PEM file with the CA certificates to trust for the discovery endpoints",
     ),
     flag(
         "discovery-cert",
         Kind::Text,
         "",
-        "PEM file with this member's certificate for those endpoints",
+        "PEM file with this member's client certificate for the discovery endpoints",
     ),
     flag(
         "discovery-key",
@@ -81,7 +81,7 @@ pub const FLAGS: &[Flag] = &[
         "discovery-insecure-skip-tls-verify",
         Kind::Switch,
         "false",
-        "Accepts any certificate of those endpoints. Only for tests",
+        "Accepts any certificate from the discovery endpoints. Only for tests",
     ),
     flag(
         "discovery-dial-timeout",
@@ -105,7 +105,7 @@ pub const FLAGS: &[Flag] = &[
         "discovery-keepalive-timeout",
         Kind::Duration,
         "6s",
-        "Time limit for the answer to a ping",
+        "Time limit for the response to a ping",
     ),
 ];
 

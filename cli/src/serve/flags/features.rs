@@ -1,4 +1,4 @@
-//! The settings of single features, some of which a gate must turn on.
+//! The settings of individual features, some of which must be enabled with a feature gate.
 
 use std::time::Duration;
 

@@ -18,7 +18,7 @@ pub const FLAGS: &[Flag] = &[
         "host-whitelist",
         Kind::Text,
         "*",
-        "Host names that may be asked for over HTTP without TLS, comma-separated",
+        "Host names that are allowed in HTTP requests without TLS, comma-separated",
     ),
 ];
 

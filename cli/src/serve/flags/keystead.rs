@@ -10,7 +10,7 @@ use crate::serve::value::{self, Kind};
 
 /// Sets the etcd version that the member reports.
 pub const REPORTED_VERSION: &str = "reported-version";
-/// Stops the member when its standard input ends.
+/// Stops the member when its standard input is closed.
 pub const STOP_WITH_STDIN: &str = "stop-with-stdin";
 
 pub const FLAGS: &[Flag] = &[
@@ -23,7 +23,7 @@ pub const FLAGS: &[Flag] = &[
         STOP_WITH_STDIN,
         Kind::Switch,
         "false",
-        "Stops the member when its standard input ends, so that it does not outlive the program that started it",
+        "Stops the member when its standard input is closed, so that it does not outlive the process that started it",
     ),
     derived(
         "default-listen-client-urls",
@@ -34,12 +34,12 @@ pub const FLAGS: &[Flag] = &[
     field(
         "enable-ui",
         |config| &mut config.ui,
-        "Serves a page that shows the cluster under /ui/. Needs --enable-grpc-gateway",
+        "Serves the web UI at /ui/. Needs --enable-grpc-gateway",
     ),
     field(
         "auto-promote",
         |config| &mut config.auto_promote,
-        "If this member is a learner, it asks for a vote as soon as it has caught up",
+        "If this member is a learner, it requests promotion to a voting member as soon as it has caught up",
     ),
     field(
         "shards",
@@ -49,7 +49,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "memory-budget-bytes",
         |config| &mut config.memory_budget_bytes,
-        "Memory for requests, answers and events in flight. 0 means up to half of the container's or machine's memory",
+        "Memory for requests, responses and events in flight. 0 means up to half of the container's or machine's memory",
     ),
     field(
         "wal-segment-bytes",
@@ -89,7 +89,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "auto-defrag-min-free-bytes",
         |config| &mut config.consensus.auto_defrag.min_free_bytes,
-        "Bytes that an automatic defragmentation must give back",
+        "Minimum number of bytes that an automatic defragmentation must reclaim",
     ),
     field(
         "auto-defrag-delay",

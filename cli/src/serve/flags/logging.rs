@@ -32,19 +32,19 @@ pub const FLAGS: &[Flag] = &[
         "enable-log-rotation",
         Kind::Switch,
         "false",
-        "Begins a new log file when the one among --log-outputs is full",
+        "Rotates the log file in --log-outputs when it reaches its maximum size",
     ),
     derived(
         "log-rotation-config-json",
         Kind::Text,
         |_| default_rotation(),
-        "How large a log file gets in MB, how many days and how many old ones are kept (0 is all)",
+        "Maximum size of a log file in MB, and the maximum age in days and number of rotated files (0 keeps all)",
     ),
     flag(
         "metrics",
         Kind::Text,
         "basic",
-        "basic, or extensive to tell in /metrics how long calls take, too",
+        "basic, or extensive to also export the duration of calls in /metrics",
     ),
     renamed(
         field(

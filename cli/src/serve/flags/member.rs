@@ -15,7 +15,7 @@ use crate::serve::value::{self, Kind};
 
 /// Prints the version instead of starting a member.
 pub const VERSION: &str = "version";
-/// Names a configuration file that replaces all other flags.
+/// Specifies a configuration file that replaces all other flags.
 pub const CONFIG_FILE: &str = "config-file";
 
 /// etcd's upper limit of `--election-timeout`.
@@ -27,7 +27,7 @@ pub const FLAGS: &[Flag] = &[
         CONFIG_FILE,
         Kind::Text,
         "",
-        "YAML file with the configuration. Other flags and variables are then ignored",
+        "YAML file with the configuration. Other flags and environment variables are then ignored",
     ),
     field("name", |config| &mut config.name, "Name of this member"),
     flag("data-dir", Kind::Text, "<name>.keystead", "Data directory"),
@@ -52,7 +52,7 @@ pub const FLAGS: &[Flag] = &[
         "listen-client-http-urls",
         Kind::Urls,
         "",
-        "URLs to listen on for clients over HTTP alone; those of --listen-client-urls take gRPC alone then",
+        "URLs to listen on for HTTP clients only. If set, --listen-client-urls serves only gRPC",
     ),
     derived(
         "listen-peer-urls",
@@ -106,7 +106,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "grpc-keepalive-timeout",
         |config| &mut config.keepalive.timeout,
-        "Time limit for the answer to a ping. Then the connection is closed",
+        "Time limit for the response to a ping, after which the connection is closed",
     ),
     field(
         "enable-grpc-gateway",

@@ -15,7 +15,7 @@ pub const FLAGS: &[Flag] = &[
         "listen-metrics-urls",
         Kind::Urls,
         "",
-        "URLs to listen on for health and metrics alone, comma-separated",
+        "URLs to listen on for health checks and metrics only, comma-separated",
     ),
     renamed(
         flag(
@@ -58,7 +58,7 @@ pub const FLAGS: &[Flag] = &[
             "distributed-tracing-sampling-rate",
             Kind::Integer,
             "0",
-            "How many of a million calls are traced",
+            "Number of calls to trace per million",
         ),
         &["experimental-distributed-tracing-sampling-rate"],
     ),

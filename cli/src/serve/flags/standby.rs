@@ -22,7 +22,7 @@ pub const FLAGS: &[Flag] = &[
         "standby-cacert",
         Kind::Text,
         "",
-        "PEM file with the authorities of the source's certificates",
+        "PEM file with the CA certificates to trust for the source",
     ),
     flag(
         "standby-cert",

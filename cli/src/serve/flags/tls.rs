@@ -29,7 +29,7 @@ pub const FLAGS: &[Flag] = &[
         "trusted-ca-file",
         Kind::Text,
         "",
-        "PEM file with the authorities that may issue certificates for clients. If set, every client must have a certificate",
+        "PEM file with the certificate authorities (CAs) to trust for client certificates. If set, every client must have a certificate",
     ),
     flag(
         "client-cert-auth",
@@ -89,7 +89,7 @@ pub const FLAGS: &[Flag] = &[
         "peer-trusted-ca-file",
         Kind::Text,
         "",
-        "PEM file with the authorities that may issue certificates for members. If set, every member must have a certificate",
+        "PEM file with the certificate authorities (CAs) to trust for member certificates. If set, every member must have a certificate",
     ),
     flag(
         "peer-client-cert-auth",

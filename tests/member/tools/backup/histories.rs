@@ -138,5 +138,5 @@ async fn keep_apart(kind: Kind) {
     first.stop().await;
     place.recording(&clusters[1], &[]).await.stop().await;
     let restored = place.restore_file(&[]).expect("restored");
-    assert_says(&restored, "has another history");
+    assert_says(&restored, "has a different history");
 }

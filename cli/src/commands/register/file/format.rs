@@ -313,7 +313,7 @@ mod tests {
                 "no.pem",
             ),
             ("- name: web", 6, "missing field `address`"),
-            ("- name: web\n  address: 0.0.0.0:80", 7, "names no host"),
+            ("- name: web\n  address: 0.0.0.0:80", 7, "specifies no host"),
             ("- name: web/\n  address: a:1", 6, "slash"),
             ("- name: db\n  address: db:1", 6, "listed twice"),
             ("\tttl: 5s", 6, "tab character"),

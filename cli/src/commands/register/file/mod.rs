@@ -1,6 +1,6 @@
-//! `register --file`: keeps all endpoints of a YAML file registered, and follows the file.
+//! `register --file`: keeps all endpoints in a YAML file registered, and reloads the file when it changes.
 //!
-//! `source` reads the file and `format` parses it. `roster` has the registrations.
+//! `source` reads the file, `format` parses it, and `roster` holds the registrations.
 
 mod format;
 mod roster;
