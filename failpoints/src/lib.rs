@@ -89,6 +89,14 @@ pub enum Failpoint {
     SkipLeaseGrace,
     /// A member that runs on an older copy of its data takes part as if it had only been down.
     AcceptOlderCopy,
+    /// Members work together although their data have different histories.
+    AcceptOtherHistory,
+    /// `--force-new-cluster` acts at every start.
+    ForceAgain,
+    /// A member that was restored alone starts although its configuration lists a cluster.
+    AcceptLoneRestore,
+    /// An empty member in the start mode `auto` takes a peer that does not respond for an empty one.
+    BootstrapWithoutPeers,
     /// The time in which a member was frozen counts for its leases.
     CountFrozenTime,
     /// The client resumes every watch from the revision in the creation message.
@@ -193,6 +201,10 @@ impl Failpoint {
         Failpoint::CampaignTogether,
         Failpoint::SkipLeaseGrace,
         Failpoint::AcceptOlderCopy,
+        Failpoint::AcceptOtherHistory,
+        Failpoint::ForceAgain,
+        Failpoint::AcceptLoneRestore,
+        Failpoint::BootstrapWithoutPeers,
         Failpoint::CountFrozenTime,
         Failpoint::ResumeFromCreated,
         Failpoint::SplitRevision,
@@ -266,6 +278,10 @@ impl Failpoint {
             Failpoint::CampaignTogether => "campaign_together",
             Failpoint::SkipLeaseGrace => "skip_lease_grace",
             Failpoint::AcceptOlderCopy => "accept_older_copy",
+            Failpoint::AcceptOtherHistory => "accept_other_history",
+            Failpoint::ForceAgain => "force_again",
+            Failpoint::AcceptLoneRestore => "accept_lone_restore",
+            Failpoint::BootstrapWithoutPeers => "bootstrap_without_peers",
             Failpoint::CountFrozenTime => "count_frozen_time",
             Failpoint::ResumeFromCreated => "resume_from_created",
             Failpoint::SplitRevision => "split_revision",

@@ -92,6 +92,7 @@ fn the_encoding_of_log_entries_has_not_changed() {
         version: 1,
         records: vec![record, own],
         origins: vec![origin],
+        ..Entry::default()
     };
     let golden: &[u8] =
         b"\x08\x01\x12\x0a\x08\x03\x12\x01\x01\x1a\x01u\x20\x04\x12\x04\x08\x15\x28\x01\x1a\x08\x08\x01\x10\x02\x18\x03\x20\x04";

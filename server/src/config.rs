@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_bootstrap::SelfSigned;
-pub use keystead_bootstrap::{DEFAULT_PEER_URL, Discovery, Registry, RegistryEndpoint, SrvRecords};
+pub use keystead_bootstrap::{
+    ClusterState, DEFAULT_PEER_URL, Discovery, Registry, RegistryEndpoint, SrvRecords,
+};
 use keystead_raft::{self as raft, Identity};
 use keystead_state::{Limits, quota};
 use keystead_tls as tls;
@@ -76,8 +78,8 @@ pub struct Config {
     /// Where the member finds the initial members, in place of `initial_cluster`. Only used while
     /// the data directory is new.
     pub discovery: Option<Discovery>,
-    /// Whether a new member joins a running cluster.
-    pub joins: bool,
+    /// Whether a new member creates its cluster or joins it.
+    pub cluster_state: ClusterState,
     /// Whether the member, if it is a learner, asks for a vote as soon as it has caught up.
     pub auto_promote: bool,
     /// Distinguishes clusters whose members have the same URLs.
@@ -273,7 +275,7 @@ impl Config {
             advertise_peer_urls: self.advertise_peer_urls.clone(),
             initial_cluster: self.initial_cluster.clone(),
             discovery: self.discovery.clone(),
-            joins: self.joins,
+            state: self.cluster_state,
             cluster_token: self.cluster_token.clone(),
         }
     }
@@ -302,7 +304,7 @@ impl Default for Config {
             advertise_peer_urls: bootstrap.advertise_peer_urls,
             initial_cluster: bootstrap.initial_cluster,
             discovery: bootstrap.discovery,
-            joins: bootstrap.joins,
+            cluster_state: bootstrap.state,
             auto_promote: false,
             cluster_token: bootstrap.cluster_token,
             corrupt_check_interval: None,

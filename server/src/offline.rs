@@ -1,6 +1,7 @@
-//! Work on the data of a stopped member, as etcdutl does it: the hash of the history, and defragmentation.
+//! Work on the data of a stopped member, as etcdutl does it: the hash of the history, defragmentation, and the
+//! recovery from quorum loss.
 //!
-//! Only the store is opened. The log stays as it is, so the last writes of a killed member are applied at its next start.
+//! Only a recovery opens more than the store. Otherwise the log stays as it is, so the last writes of a killed member are applied at its next start.
 //! Everything here blocks.
 
 use std::os::unix::fs::symlink;
@@ -8,11 +9,16 @@ use std::path::{self, Path, PathBuf};
 use std::{fs, io};
 
 use keystead_mvcc::{FlushError, OpenError, Opened, Options, ReadError, Store};
+use keystead_raft as raft;
+use keystead_state::Limits;
 use keystead_storage::data_dir::{DataDir, DataDirError};
+use keystead_tls::Revocations;
 
 pub use keystead_mvcc::{Defragmented, HashKv};
+pub use keystead_raft::{Recovery, RecoveryError};
 
 use crate::config::Config;
+use crate::member::peer_tls;
 use crate::snapshot::{self, FileError, Progress, Restore, RestoreError};
 
 /// Where etcd has its database in a data directory. Runbooks name a member's data by this path.
@@ -50,6 +56,12 @@ pub enum OfflineError {
     /// The file cannot be used, or its copy cannot be written.
     #[error(transparent)]
     File(RestoreError),
+    /// The member cannot be recovered.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
+    /// The certificates for other members cannot be used.
+    #[error("TLS for members: {0}")]
+    Tls(io::Error),
     /// No temporary directory can be created.
     #[error(
         "the temporary directory for a copy of the file cannot be used; set TMPDIR to use another directory: {0}"
@@ -128,6 +140,23 @@ fn hash_store(dir: &Path, revision: i64) -> Result<HashKv, OfflineError> {
 /// See [`OfflineError`].
 pub fn defragment(dir: &Path) -> Result<Defragmented, OfflineError> {
     with_store(dir, |mut opened| Ok(opened.flusher.defragment()?))
+}
+
+/// Checks that the stopped member of `config` can continue without the rest of its cluster.
+///
+/// # Errors
+/// See [`OfflineError`].
+pub fn prepare_recovery(config: &Config) -> Result<Recovery, OfflineError> {
+    let dir = &config.data_dir;
+    let identity = DataDir::identity(dir)?.ok_or_else(|| OfflineError::NoMember(dir.clone()))?;
+    let placed = raft::Config::at(dir, identity, Limits::default());
+    Ok(Recovery::prepare(raft::Config {
+        wal_dir: config.wal_dir.clone(),
+        tls: peer_tls::load(config, &Revocations::default()).map_err(OfflineError::Tls)?,
+        // The member's quota may be unknown, so the size of its data stands in for it.
+        map_bytes: Options::map_for_quota(Some(size_bytes(dir))),
+        ..placed
+    })?)
 }
 
 /// Runs `work` on the store while the data directory is locked.

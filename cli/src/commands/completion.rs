@@ -10,7 +10,7 @@ use crate::pflag::plain_switch;
 const VALUES: &[(&str, &str)] = &[
     ("auto-compaction-mode", "periodic revision"),
     ("consistency", "l s"),
-    ("initial-cluster-state", "new existing"),
+    ("initial-cluster-state", "new existing auto"),
     ("load", "s m l xl"),
     ("log-format", "json console"),
     ("log-level", "debug info warn error panic fatal"),

@@ -127,8 +127,10 @@ fn read_all(
     }
     let file = last(CONFIG_FILE).map(|(_, path)| (*path).to_owned());
     if let Some(path) = file.or_else(|| variables.remove(&variable(CONFIG_FILE))) {
-        let given = file::read(&path)?;
+        let mut given = file::read(&path)?;
         refuse_ignored_security(&given, &flags, &variables)?;
+        let warnings = overridden(&given, &flags, &variables);
+        given.warnings.extend(warnings);
         return Ok(given);
     }
     for (name, text) in flags {
@@ -148,12 +150,7 @@ fn refuse_ignored_security(
     // The kind of token protects nothing, and Bitnami's chart always exports it.
     let protects = |name: &str| concerns_security(name) && !name.starts_with("auth-token");
     for (name, flag) in TABLE.names().filter(|(name, _)| protects(name)) {
-        let as_flag = flags
-            .iter()
-            .rfind(|(it, _)| *it == name)
-            .map(|(_, text)| (format!("--{name}"), *text));
-        let as_variable = || Some((variable(name), variables.get(&variable(name))?.as_str()));
-        let Some((written, text)) = as_flag.or_else(as_variable) else {
+        let Some((written, text)) = beside_file(name, flags, variables) else {
             continue;
         };
         let mut ignored = Given::new(TABLE);
@@ -167,6 +164,38 @@ fn refuse_ignored_security(
         }
     }
     Ok(())
+}
+
+/// A warning for each flag or environment variable that asks for something else than the configuration file.
+fn overridden(
+    file: &Given,
+    flags: &[(&str, &str)],
+    variables: &BTreeMap<String, String>,
+) -> Vec<String> {
+    let names = TABLE
+        .names()
+        .filter(|(name, _)| ![CONFIG_FILE, VERSION].contains(name));
+    let warnings = names.filter_map(|(name, flag)| {
+        let (written, text) = beside_file(name, flags, variables)?;
+        let advice = match name {
+            "force-new-cluster" => "use `keystead recover --config-file`",
+            _ => "set it in the file",
+        };
+        (text != file.get_or_default(flag.name))
+            .then(|| format!("{written} is ignored because a configuration file is used: {advice}"))
+    });
+    warnings.collect()
+}
+
+/// The flag `name` as it was written, or else its environment variable, with its last value.
+fn beside_file<'a>(
+    name: &str,
+    flags: &[(&str, &'a str)],
+    variables: &'a BTreeMap<String, String>,
+) -> Option<(String, &'a str)> {
+    let as_flag = flags.iter().rfind(|(it, _)| *it == name);
+    let as_flag = as_flag.map(|(_, text)| (format!("--{name}"), *text));
+    as_flag.or_else(|| Some((variable(name), variables.get(&variable(name))?.as_str())))
 }
 
 /// Adds the environment variables. As in etcd, a flag and its variable must not both be set.
@@ -395,6 +424,8 @@ mod tests {
             (None, Some("9"))
         );
         assert_eq!(given.file.as_deref(), Some(path));
+        let named = Vec::from_iter(given.warnings.iter().filter_map(|it| it.split(' ').next()));
+        assert_eq!(named, ["--name", "--force-new-cluster"]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{self, Path, PathBuf};
 
 use keystead_server::Config;
+use keystead_server::config::ClusterState;
 use keystead_server::config::{Encryption, ListenAddress};
 use keystead_server::tls::Settings;
 
@@ -27,7 +28,7 @@ pub struct Greeting {
     /// Whether the member may have to wait for others before it serves clients.
     has_peers: bool,
     /// Whether its cluster was running before it.
-    joins: bool,
+    cluster_state: ClusterState,
     /// Whether the member has a source, so that it may refuse writes.
     has_source: bool,
     /// How each address for clients is encrypted, in their order.
@@ -81,7 +82,7 @@ impl Greeting {
             name: config.name.clone(),
             data_dir: absolute(&config.data_dir),
             has_peers: others.count() > 0 || config.discovery.is_some(),
-            joins: config.joins,
+            cluster_state: config.cluster_state,
             has_source: config.replicator.is_some(),
             encryption: encryption.map(|listen| listen.encryption).collect(),
             tls_options: config
@@ -102,9 +103,10 @@ impl Greeting {
     }
 
     fn cause_of_wait(&self) -> Option<&'static str> {
-        self.has_peers.then_some(match self.joins {
-            true => "It serves clients as soon as it has caught up with its cluster.",
-            false => {
+        self.has_peers.then_some(match self.cluster_state {
+            ClusterState::Auto => "It serves clients as soon as it has joined its cluster, or bootstrapped it with the others.",
+            ClusterState::Existing => "It serves clients as soon as it has caught up with its cluster.",
+            ClusterState::New => {
                 "A new cluster serves clients as soon as a majority of its members are running."
             }
         })
@@ -357,7 +359,11 @@ mod tests {
             let config = Config {
                 name: "m1".to_owned(),
                 initial_cluster: initial_cluster.map(str::to_owned),
-                joins,
+                cluster_state: if joins {
+                    ClusterState::Existing
+                } else {
+                    ClusterState::New
+                },
                 ..Config::default()
             };
             in_terminal(&config).cause_of_wait()

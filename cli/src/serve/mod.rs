@@ -67,6 +67,15 @@ pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitC
     }
 }
 
+/// The member that `keystead serve --config-file` would start, for the commands that work on its data.
+///
+/// # Errors
+/// Why that member would not start.
+pub fn read_config_file(path: &str) -> Result<Config, String> {
+    let config = file::read(path).and_then(|given| config::build(&given, "keystead"));
+    config.map_err(|(Refusal::Usage(sentence) | Refusal::Invalid(sentence))| redact(&sentence))
+}
+
 /// The member to start.
 struct Start {
     config: Config,

@@ -13,6 +13,12 @@ pub struct Entry {
     /// this field.
     #[prost(message, repeated, tag = "3")]
     pub origins: ::prost::alloc::vec::Vec<Origin>,
+    /// The incarnation that a leader has chosen for the cluster; see docs/storage-format.md. Only the first one counts.
+    /// Earlier releases ignore these fields, so they need no new format.
+    #[prost(fixed64, tag = "4")]
+    pub incarnation_origin: u64,
+    #[prost(fixed64, tag = "5")]
+    pub incarnation_id: u64,
 }
 /// Consecutive records that one member forwarded in one message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

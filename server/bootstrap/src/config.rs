@@ -19,10 +19,21 @@ pub struct Config {
     pub initial_cluster: Option<String>,
     /// Replaces `initial_cluster`.
     pub discovery: Option<Discovery>,
-    /// Whether the cluster runs already.
-    pub joins: bool,
+    /// Whether the member creates the cluster or joins it.
+    pub state: ClusterState,
     /// The value of `--initial-cluster-token`, from which the ids are derived.
     pub cluster_token: String,
+}
+
+/// The value of `--initial-cluster-state`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterState {
+    /// The member is an initial member of a new cluster.
+    New,
+    /// An operator has added the member to a running cluster.
+    Existing,
+    /// The member finds out whether the cluster exists, and adds itself if so.
+    Auto,
 }
 
 /// Where a new member finds the initial members of its cluster.
@@ -83,7 +94,7 @@ impl Default for Config {
             advertise_peer_urls: vec![DEFAULT_PEER_URL.into()],
             initial_cluster: None,
             discovery: None,
-            joins: false,
+            state: ClusterState::New,
             cluster_token: "etcd-cluster".into(),
         }
     }

@@ -3,11 +3,16 @@
 
 use std::time::Duration;
 
-use keystead_raft::{Identity, NoRoster, PeerTls, Roster, ask_for_members};
+use keystead_raft::{
+    Identity, Newcomer, NoRoster, PeerListener, PeerTls, Roster, Start, ask_for_members,
+};
+use tokio::runtime::Builder;
 use tokio::sync::watch;
 
-use crate::config::Config;
-use crate::plan::{Bootstrap, BootstrapError, check_is_new, join, others, plan};
+use crate::config::{ClusterState, Config};
+use crate::plan::{
+    Bootstrap, BootstrapError, derive_ids, fit_into, join, listed_with_own_urls, others, plan,
+};
 
 /// How long a joining member waits for the member list of the running members, as in etcd.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -15,47 +20,127 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// runs yet, which shows at once unless an address is unreachable.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The member's means to talk with other members.
+#[derive(Clone, Copy)]
+pub struct PeerPorts<'a> {
+    /// The ports on which it listens.
+    pub listeners: &'a [PeerListener],
+    /// Its certificates.
+    pub tls: Option<&'a PeerTls>,
+}
+
 /// Determines the cluster and the ids of this member. `stored` is the identity in its data directory, unless that is new.
-/// Blocks until they are known or `interrupted` becomes true.
+/// Blocks until they are known or `interrupted` becomes true, and reports to `waiting` what it waits for.
 ///
 /// # Errors
 /// See [`BootstrapError`].
 pub fn identify(
     config: &Config,
     stored: Option<Identity>,
-    tls: Option<&PeerTls>,
+    ports: PeerPorts<'_>,
     interrupted: &watch::Receiver<bool>,
+    waiting: &dyn Fn(&str),
 ) -> Result<Bootstrap, BootstrapError> {
-    match stored {
+    match (stored, config.state) {
         // If the first start was interrupted before the log had any entry, the member list comes
         // from the configuration again. With discovery it does not: members are discovered only
         // once, because each start would wait for DNS or the other cluster if it is gone.
-        Some(identity) => Ok(Some(config)
-            .filter(|config| config.discovery.is_none())
+        (Some(identity), state) => Ok(Some(config)
+            .filter(|config| config.discovery.is_none() && state != ClusterState::Existing)
             .and_then(|config| plan(config, interrupted).ok())
-            .filter(|bootstrap| bootstrap.identity == identity && !config.joins)
+            .filter(|bootstrap| bootstrap.identity == identity)
             .unwrap_or(Bootstrap {
                 identity,
                 initial_members: Vec::new(),
             })),
-        None if config.joins => join(config, interrupted, |others, agrees| {
-            ask_for_members(others, tls, JOIN_TIMEOUT, agrees).map_err(cannot_join)
+        (None, ClusterState::Existing) => join(config, interrupted, |others, agrees| {
+            ask_for_members(others, ports.tls, JOIN_TIMEOUT, agrees).map_err(cannot_join)
         }),
-        None => {
-            let bootstrap = plan(config, interrupted)?;
-            let others = others(&bootstrap);
-            if others.is_empty() {
-                return Ok(bootstrap);
-            }
-            let has_run = |roster: &Roster| check_is_new(&bootstrap, roster).is_err();
-            match ask_for_members(&others, tls, BOOTSTRAP_TIMEOUT, has_run) {
-                Ok(roster) => check_is_new(&bootstrap, &roster)?,
-                Err(NoRoster::Etcd(url)) => return Err(BootstrapError::Etcd(url)),
-                Err(NoRoster::Unanswered(_)) => {}
-            }
-            Ok(bootstrap)
+        (None, ClusterState::New) => {
+            as_initial_member(plan(config, interrupted)?, ports, interrupted)
+        }
+        (None, ClusterState::Auto) => automatically(config, ports, interrupted, waiting),
+    }
+}
+
+/// Checks the plan against the other initial members that are running.
+fn as_initial_member(
+    bootstrap: Bootstrap,
+    ports: PeerPorts<'_>,
+    interrupted: &watch::Receiver<bool>,
+) -> Result<Bootstrap, BootstrapError> {
+    let others = others(&bootstrap);
+    if !others.is_empty() {
+        let objects = |roster: &Roster| fit_into(&bootstrap, roster).is_err();
+        return match ask_for_members(&others, ports.tls, BOOTSTRAP_TIMEOUT, objects) {
+            Ok(roster) => fit_into(&bootstrap, &roster),
+            Err(NoRoster::Etcd(url)) => Err(BootstrapError::Etcd(url)),
+            Err(NoRoster::Unanswered(_)) => Ok(bootstrap),
+        };
+    }
+    // The only initial member serves at once, and has nobody to ask. With certificates for other members it may have had
+    // some, so it is worth a short wait to acknowledge no write that they would then contradict.
+    if ports.tls.is_some() {
+        let newcomer = Newcomer {
+            cluster_id: bootstrap.identity.cluster_id,
+            initial_members: &bootstrap.initial_members,
+            peer_urls: &bootstrap.initial_members[0].peer_urls,
+            listeners: ports.listeners,
+            tls: ports.tls,
+        };
+        if let Some(id) = block_on(newcomer.former_id(), interrupted)? {
+            return Err(BootstrapError::Bootstrapped(id));
         }
     }
+    Ok(bootstrap)
+}
+
+fn automatically(
+    config: &Config,
+    ports: PeerPorts<'_>,
+    interrupted: &watch::Receiver<bool>,
+    waiting: &dyn Fn(&str),
+) -> Result<Bootstrap, BootstrapError> {
+    let named = listed_with_own_urls(config)?;
+    let (cluster_id, initial_members) = derive_ids(config, &named);
+    let newcomer = Newcomer {
+        cluster_id,
+        initial_members: &initial_members,
+        peer_urls: named
+            .get(&config.name)
+            .unwrap_or(&config.advertise_peer_urls),
+        listeners: ports.listeners,
+        tls: ports.tls,
+    };
+    let (identity, initial_members) = match block_on(newcomer.find_cluster(waiting), interrupted)? {
+        Start::Bootstrap(identity) => (identity, initial_members),
+        Start::Join(identity) => (identity, Vec::new()),
+    };
+    Ok(Bootstrap {
+        identity,
+        initial_members,
+    })
+}
+
+fn block_on<T>(
+    work: impl Future<Output = std::io::Result<T>>,
+    interrupted: &watch::Receiver<bool>,
+) -> Result<T, BootstrapError> {
+    let failed = |error: std::io::Error| BootstrapError::PeerPort(error.to_string());
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(failed)?;
+    let mut interrupted = interrupted.clone();
+    let done = runtime.block_on(async {
+        tokio::select! {
+            done = work => done.map_err(failed),
+            Ok(_) = interrupted.wait_for(|stop| *stop) => Err(BootstrapError::Interrupted),
+        }
+    });
+    // Does not wait for a name resolution that is still running.
+    runtime.shutdown_background();
+    done
 }
 
 /// Returns the error of a member that got no member list, and logs what failed at each peer URL.

@@ -12,9 +12,11 @@ pub mod peer_urls;
 mod plan;
 mod self_signed;
 
-pub use config::{Config, DEFAULT_PEER_URL, Discovery, Registry, RegistryEndpoint, SrvRecords};
+pub use config::{
+    ClusterState, Config, DEFAULT_PEER_URL, Discovery, Registry, RegistryEndpoint, SrvRecords,
+};
 pub use discovery::{DiscoveryError, RegistryError};
-pub use identify::identify;
+pub use identify::{PeerPorts, identify};
 pub use ids::added_member_id;
-pub use plan::{Bootstrap, BootstrapError, plan};
+pub use plan::{Bootstrap, BootstrapError, check_restored, permanent_peer_urls, plan};
 pub use self_signed::SelfSigned;

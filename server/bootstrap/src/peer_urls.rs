@@ -1,6 +1,7 @@
 //! Reads and checks peer URLs, with etcd's rules.
 
 use std::collections::BTreeMap;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use keystead_state::Refusal;
 
@@ -18,6 +19,31 @@ pub(crate) fn by_name(list: &str) -> Result<BTreeMap<String, Vec<String>>, Strin
     }
     named.values_mut().for_each(|urls| urls.sort_unstable());
     Ok(named)
+}
+
+/// Whether both lists lead to the same ports. As in etcd, two names of one address are equal. Blocks on DNS unless the texts
+/// are equal.
+pub(crate) fn are_equivalent(one: &[String], other: &[String]) -> bool {
+    let is_in = |url: &String, list: &[String]| {
+        list.contains(url) || list.iter().any(|it| resolve_alike(url, it))
+    };
+    one.len() == other.len()
+        && one.iter().all(|url| is_in(url, other))
+        && other.iter().all(|url| is_in(url, one))
+}
+
+fn resolve_alike(one: &str, other: &str) -> bool {
+    let (one, other) = (resolve(one), resolve(other));
+    one.iter().any(|it| other.contains(it))
+}
+
+/// The scheme of `url` with each of its addresses.
+fn resolve(url: &str) -> Vec<(&str, SocketAddr)> {
+    let Some((scheme @ ("http" | "https"), authority)) = url.split_once("://") else {
+        return Vec::new();
+    };
+    let addresses = authority.to_socket_addrs().into_iter().flatten();
+    addresses.map(|address| (scheme, address)).collect()
 }
 
 /// Returns the URLs sorted.

@@ -7,7 +7,7 @@ use keystead_proto::etcdserverpb::Member;
 use keystead_raft::{Format, Identity, NewerFormat, Roster};
 use tokio::sync::watch;
 
-use crate::config::{Config, Discovery};
+use crate::config::{ClusterState, Config, Discovery};
 use crate::discovery::{self, DiscoveryError};
 use crate::{ids, peer_urls};
 
@@ -47,6 +47,32 @@ pub enum BootstrapError {
          --initial-cluster-state=existing"
     )]
     Bootstrapped(u64),
+    /// The member was removed from the cluster that it would bootstrap.
+    #[error(
+        "member {0:x} is no longer in the cluster that the other members run: add it with `keystead member add`, and start \
+         it with --initial-cluster-state=existing"
+    )]
+    NotListed(u64),
+    /// Another initial member has a cluster with this id.
+    #[error(
+        "cluster ID mismatch: a member in --initial-cluster already runs cluster {0:x}, so this member would begin a second \
+         one. To join that cluster, run `keystead member add` and start with --initial-cluster-state=existing, or use \
+         --initial-cluster-state=auto on all members. For a new cluster, give all members the same --initial-cluster"
+    )]
+    OtherCluster(u64),
+    /// The data were restored as a cluster of one, and `--initial-cluster` lists this many members.
+    #[error(
+        "the data directory was restored as a cluster of one member, but the initial cluster has {0} members, so each of \
+         them would serve alone (split brain). Remove the directory, and restore it with this member's --config-file or \
+         --initial-cluster"
+    )]
+    RestoredAlone(usize),
+    /// The member was asked to stop while it looked for its cluster.
+    #[error("stopped while looking for the cluster")]
+    Interrupted,
+    /// The peer ports could not be served.
+    #[error("cannot serve the peer port: {0}")]
+    PeerPort(String),
     /// The running cluster uses a format that this release does not understand.
     #[error(transparent)]
     TooOld(#[from] NewerFormat),
@@ -142,6 +168,22 @@ pub fn plan(
         return Err(BootstrapError::LocalNameMissing(String::new()));
     }
     let named = initial_cluster(config, interrupted)?;
+    let (cluster_id, initial_members) = derive_ids(config, &named);
+    let member_id = ids::member_id(&named[&config.name], &config.cluster_token);
+    Ok(Bootstrap {
+        identity: Identity {
+            cluster_id,
+            member_id,
+        },
+        initial_members,
+    })
+}
+
+/// The id of the cluster that the `named` members bootstrap, and those members in the order of their ids.
+pub(crate) fn derive_ids(
+    config: &Config,
+    named: &BTreeMap<String, Vec<String>>,
+) -> (u64, Vec<Member>) {
     let initial_member = |(name, peer_urls): (&String, &Vec<String>)| Member {
         id: ids::member_id(peer_urls, &config.cluster_token),
         // With DNS discovery each member numbers the others differently. Leave the names out,
@@ -159,13 +201,30 @@ pub fn plan(
         .iter()
         .map(|initial_member| initial_member.id)
         .collect();
-    Ok(Bootstrap {
-        identity: Identity {
-            cluster_id: ids::cluster_id(&ids),
-            member_id: ids::member_id(&named[&config.name], &config.cluster_token),
-        },
-        initial_members,
-    })
+    (ids::cluster_id(&ids), initial_members)
+}
+
+/// The peer URLs in `--initial-cluster` in the start mode `auto`; `None` in the other modes.
+///
+/// # Errors
+/// The list is invalid.
+pub fn permanent_peer_urls(config: &Config) -> Result<Option<Vec<String>>, BootstrapError> {
+    if config.state != ClusterState::Auto {
+        return Ok(None);
+    }
+    Ok(Some(listed(config)?.into_values().flatten().collect()))
+}
+
+/// Checks the first start on restored data, whose ids are `restored`, against the configured members.
+///
+/// # Errors
+/// [`BootstrapError::RestoredAlone`].
+pub fn check_restored(config: &Config, restored: Identity) -> Result<(), BootstrapError> {
+    let is_alone = restored.cluster_id == ids::cluster_id(&[restored.member_id]);
+    match listed(config).map_or(0, |named| named.len()) {
+        count @ 2.. if is_alone => Err(BootstrapError::RestoredAlone(count)),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the peer URLs of the other initial members.
@@ -191,6 +250,35 @@ pub(crate) fn check_is_new(bootstrap: &Bootstrap, roster: &Roster) -> Result<(),
         Some(member) if !member.client_urls.is_empty() => Err(BootstrapError::Bootstrapped(me)),
         _ => Ok(()),
     }
+}
+
+/// Adjusts the plan of an initial member to the member list of another one, which may have begun without it.
+///
+/// # Errors
+/// The other member has a cluster that this one cannot be part of as planned.
+pub(crate) fn fit_into(
+    bootstrap: &Bootstrap,
+    roster: &Roster,
+) -> Result<Bootstrap, BootstrapError> {
+    check_is_new(bootstrap, roster)?;
+    if !roster.has_data() {
+        return Ok(bootstrap.clone());
+    }
+    let Identity {
+        cluster_id,
+        member_id,
+    } = bootstrap.identity;
+    if roster.cluster_id != cluster_id {
+        return Err(BootstrapError::OtherCluster(roster.cluster_id));
+    }
+    if !roster.members.iter().any(|member| member.id == member_id) {
+        return Err(BootstrapError::NotListed(member_id));
+    }
+    // Without a log of its own, the member cannot elect a leader that lacks the other's data.
+    Ok(Bootstrap {
+        identity: bootstrap.identity,
+        initial_members: Vec::new(),
+    })
 }
 
 /// Determines the ids of a member that was added to a running cluster, by its peer URLs.
@@ -262,7 +350,7 @@ fn initial_cluster(
 ) -> Result<BTreeMap<String, Vec<String>>, BootstrapError> {
     let named = match &config.discovery {
         // As in etcd, members find each other there only while the cluster is new.
-        Some(Discovery::Registry(_)) if config.joins => alone(config),
+        Some(Discovery::Registry(_)) if config.state == ClusterState::Existing => alone(config),
         Some(discovery) => discover(config, discovery, interrupted)?,
         None => parse_initial_cluster(config)?,
     };
@@ -286,7 +374,7 @@ fn discover(
 ) -> Result<BTreeMap<String, Vec<String>>, BootstrapError> {
     let named = discovery::find(config, discovery, interrupted)?;
     let (found, advertised) = (&named[&config.name], &config.advertise_peer_urls);
-    if !config.joins && found.len() != advertised.len() {
+    if config.state != ClusterState::Existing && found.len() != advertised.len() {
         return Err(BootstrapError::DnsMismatch {
             name: config.name.clone(),
             found: found.clone(),
@@ -301,19 +389,33 @@ fn alone(config: &Config) -> BTreeMap<String, Vec<String>> {
     BTreeMap::from([(config.name.clone(), config.advertise_peer_urls.clone())])
 }
 
-/// Reads the initial members from `--initial-cluster`. Without that flag this member is the only
-/// one.
+/// The members in `--initial-cluster`. Without that flag this member is the only one.
+fn listed(config: &Config) -> Result<BTreeMap<String, Vec<String>>, BootstrapError> {
+    match &config.initial_cluster {
+        Some(list) => peer_urls::by_name(list).map_err(BootstrapError::InvalidEntry),
+        None => Ok(alone(config)),
+    }
+}
+
+/// Like [`listed`], and checks this member's entry.
 fn parse_initial_cluster(config: &Config) -> Result<BTreeMap<String, Vec<String>>, BootstrapError> {
-    let Some(list) = &config.initial_cluster else {
-        return Ok(alone(config));
-    };
-    let named = peer_urls::by_name(list).map_err(BootstrapError::InvalidEntry)?;
-    let Some(own) = named.get(&config.name) else {
-        return Err(BootstrapError::LocalNameMissing(config.name.clone()));
-    };
-    if *own != config.advertise_peer_urls {
+    let named = listed_with_own_urls(config)?;
+    match named.contains_key(&config.name) {
+        true => Ok(named),
+        false => Err(BootstrapError::LocalNameMissing(config.name.clone())),
+    }
+}
+
+/// Like [`listed`], and checks this member's entry if there is one.
+pub(crate) fn listed_with_own_urls(
+    config: &Config,
+) -> Result<BTreeMap<String, Vec<String>>, BootstrapError> {
+    let named = listed(config)?;
+    if let Some(own) = named.get(&config.name)
+        && !peer_urls::are_equivalent(own, &config.advertise_peer_urls)
+    {
         return Err(BootstrapError::UrlMismatch {
-            listed: self::list(&config.name, own),
+            listed: list(&config.name, own),
             advertised: config.advertise_peer_urls.join(","),
         });
     }
@@ -341,10 +443,11 @@ mod tests {
         let alone = plan(&Config::default(), &uninterrupted()).expect("a valid cluster");
         assert_eq!(alone.initial_members.len(), 1);
         assert_eq!(plan_for("default=http://localhost:2380"), Ok(alone));
+        plan_for("default=http://127.0.0.1:2380").expect("another name of the same address");
         for (list, error) in [
             ("http://localhost:2380", "is not name=url"),
             ("", "couldn't find local name"),
-            ("default=http://127.0.0.1:2380", "make them equal"),
+            ("default=http://127.0.0.2:2380", "make them equal"),
             ("m1=http://localhost:2380", "couldn't find local name"),
             (
                 "default=http://localhost:2380,m1=http://localhost:2380",
@@ -371,6 +474,7 @@ mod tests {
             format: Format::FIRST,
             cluster_id: 0xc1,
             members: members.iter().map(member).collect(),
+            ..Roster::default()
         }
     }
 
@@ -428,6 +532,37 @@ mod tests {
         assert_eq!(
             check_is_new(&bootstrap, &again),
             Err(BootstrapError::Bootstrapped(me))
+        );
+    }
+
+    #[test]
+    fn an_initial_member_never_bootstraps_beside_a_member_that_has_a_cluster() {
+        let (ours, theirs) = ("http://localhost:2380", "http://one:2380");
+        let planned = plan_for(&format!("default={ours},m1={theirs}")).expect("a valid cluster");
+        let Identity {
+            cluster_id,
+            member_id,
+        } = planned.identity;
+        let fit = |cluster_id, members: &[_]| {
+            fit_into(
+                &planned,
+                &Roster {
+                    cluster_id,
+                    ..roster(members)
+                },
+            )
+        };
+        let started = (7, theirs, "http://one:2379");
+        assert_eq!(fit(9, &[(7, theirs, "")]), Ok(planned.clone()));
+        assert_eq!(fit(9, &[started]), Err(BootstrapError::OtherCluster(9)));
+        assert_eq!(
+            fit(cluster_id, &[started]),
+            Err(BootstrapError::NotListed(member_id))
+        );
+        let late = fit(cluster_id, &[started, (member_id, ours, "")]).expect("it is expected");
+        assert_eq!(
+            (late.identity, late.initial_members),
+            (planned.identity, vec![])
         );
     }
 

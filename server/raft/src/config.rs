@@ -28,8 +28,11 @@ pub struct Config {
     /// The voters of a new cluster, with their ids, names and peer URLs; the same list on every initial member. Ignored
     /// if the directory was used before. Empty if the member joins a running cluster.
     pub founders: Vec<Member>,
+    /// In the start mode `auto`, the peer URLs in `--initial-cluster`. As the leader, the member then admits new members
+    /// that ask for it, and removes members with other URLs that stay down.
+    pub permanent_peer_urls: Option<Vec<String>>,
     /// Whether to continue as the only member, for good, if the other members are lost. The log gets an entry that removes
-    /// them.
+    /// them. It acts at most once in a data directory.
     pub force_new_cluster: bool,
     /// Whether to refuse membership changes that could cost the cluster its quorum.
     pub strict_reconfig_check: bool,
@@ -88,6 +91,7 @@ impl Config {
                 id: identity.member_id,
                 ..Member::default()
             }],
+            permanent_peer_urls: None,
             force_new_cluster: false,
             strict_reconfig_check: true,
             max_learners: 1,

@@ -67,6 +67,8 @@ pub use membership::MemberChange;
 pub use peers::{NoRoster, Roster, ask_for_members};
 pub use proposing::urgency::Urgency;
 pub use serving::PeerListener;
+pub use starting::auto::{Newcomer, Start};
 pub use starting::open::StartError;
+pub use starting::recovery::{Recovery, RecoveryError};
 pub use starting::restored::first_applied_state;
 pub use status::{Counters, QueueDepth, Status, Unit};

@@ -33,6 +33,8 @@ pub struct Metrics {
     pub slow_applies: SharedCounter,
     /// New leaders that this member learned of, including itself.
     pub leader_changes: SharedCounter,
+    /// Handshakes and pings that showed another member to have another history.
+    pub history_conflicts: SharedCounter,
     /// Heartbeats that this member, as the leader, sent too late.
     pub late_heartbeats: SharedCounter,
     /// Linearizable reads that waited too long for the leader's response.
@@ -106,6 +108,7 @@ impl Default for Metrics {
             operations: Operations::default(),
             slow_applies: SharedCounter::default(),
             leader_changes: SharedCounter::default(),
+            history_conflicts: SharedCounter::default(),
             late_heartbeats: SharedCounter::default(),
             slow_read_indexes: SharedCounter::default(),
             failed_read_indexes: SharedCounter::default(),

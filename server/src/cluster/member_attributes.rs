@@ -2,18 +2,23 @@
 //! cluster. `RunningMember` calls it before it serves clients.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::RecordKind;
 use keystead_state::Refusal;
 use prost::Message;
+use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
 use crate::member::local_member::LocalMember;
 
 /// The cluster version that a new cluster starts with.
 pub(crate) const CLUSTER_VERSION: &str = "3.6.0";
+/// How often a starting member checks whether it has joined its cluster.
+const JOIN_POLL: Duration = Duration::from_millis(5);
+const NO_LEADER: &str = "no leader yet; check that a majority of the cluster's members is running";
 
 /// The member has the name and the peer URLs of one member of the cluster, and the data of another.
 #[derive(Debug, thiserror::Error)]
@@ -67,6 +72,7 @@ pub(crate) async fn publish(member: &LocalMember) -> Result<(), Refusal> {
             == (record.id, &record.name, &record.client_urls)
     };
     if !member.reader.members().iter().any(known) {
+        until_joined(member).await;
         let record = record.encode_to_vec().into();
         propose_until_accepted(member, RecordKind::MemberAttributes, record).await?;
     }
@@ -74,6 +80,21 @@ pub(crate) async fn publish(member: &LocalMember) -> Result<(), Refusal> {
         propose_until_accepted(member, RecordKind::ClusterVersion, CLUSTER_VERSION.into()).await?;
     }
     Ok(())
+}
+
+/// Waits until the member may publish its addresses.
+async fn until_joined(member: &LocalMember) {
+    let joined = async || {
+        while !member.consensus.has_joined() {
+            sleep(JOIN_POLL).await;
+        }
+    };
+    while timeout(member.config.request_timeout(), joined())
+        .await
+        .is_err()
+    {
+        tracing::warn!("{NO_LEADER}");
+    }
 }
 
 /// Proposes a record until a leader accepts it. It may be applied twice, which does no harm.
@@ -91,11 +112,7 @@ async fn propose_until_accepted(
                 | Refusal::ConnectionLost
                 | Refusal::NoLeader
                 | Refusal::LeaderChanged,
-            ) => {
-                tracing::warn!(
-                    "no leader yet; check that a majority of the cluster's members is running"
-                );
-            }
+            ) => tracing::warn!("{NO_LEADER}"),
             Err(refusal) => return Err(refusal),
         }
     }

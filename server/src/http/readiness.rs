@@ -22,6 +22,7 @@ const READY: &[Check] = &[
     Check::ServedRead,
     Check::LinearizableRead,
     Check::NonLearner,
+    Check::Peers,
 ];
 
 /// The checks that a path requests.
@@ -43,6 +44,8 @@ enum Check {
     ServedRead,
     LinearizableRead,
     NonLearner,
+    /// Since its start, the member has been connected with all members that run. Listed like `Disk`.
+    Peers,
 }
 
 /// Returns the probe for a path.
@@ -84,7 +87,7 @@ impl Probe {
             let health = &member.metrics.health;
             health.count_check(self.name, name, result.is_ok());
             match result {
-                Ok(()) if self.all && *check == Check::Disk => {}
+                Ok(()) if self.all && matches!(check, Check::Disk | Check::Peers) => {}
                 Ok(()) => report += &format!("[+]{name} ok\n"),
                 Err(reason) => {
                     failed = true;
@@ -123,6 +126,7 @@ impl Check {
             Self::SerializableRead | Self::ServedRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
+            Self::Peers => "peers",
         }
     }
 
@@ -164,6 +168,12 @@ impl Check {
                 Err("not supported for learner".to_owned())
             }
             Self::NonLearner => Ok(()),
+            Self::Peers => match member.consensus.unreached_since_start().await.first() {
+                Some(id) => Err(format!(
+                    "member {id:x} runs but cannot be reached from here yet; its DNS name may be stale"
+                )),
+                None => Ok(()),
+            },
         }
     }
 }

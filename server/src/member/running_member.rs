@@ -9,11 +9,13 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use keystead_bootstrap::{Bootstrap, BootstrapError, DiscoveryError, identify};
+use keystead_bootstrap::{
+    Bootstrap, BootstrapError, DiscoveryError, PeerPorts, identify, permanent_peer_urls,
+};
 use keystead_raft::{self as raft, Consensus, PeerTls};
 use keystead_state::{Limits, Refusal};
-use keystead_storage::data_dir::{DataDir, DataDirError};
-use keystead_tls::{Acceptor, Connector, Handshakes, Revocations};
+use keystead_storage::data_dir::DataDirError;
+use keystead_tls::{Acceptor, Handshakes, Revocations};
 use keystead_traces::Export;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
@@ -22,9 +24,10 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use super::apply_observer::ApplyObserver;
+use super::data_owner::{Rejoin, stored_identity};
 use super::header::Headers;
 use super::local_member::LocalMember;
-use super::{memory, open_files};
+use super::{memory, open_files, peer_tls};
 use crate::auth::{self, DeletedUsers, Passwords, PeerPort, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::certificates::Certificates;
@@ -37,9 +40,11 @@ use crate::cluster::member_changes;
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::lease::{self, BootClock, Checkpoints, Lessor, RunningClock};
 use crate::metrics::Metrics;
-use crate::net::{Bound, ConnectionLimits, Shards, SocketFiles, StartShards, Traffic, bind};
+use crate::net::{
+    Bound, ConnectionLimits, Probes, Shards, SocketFiles, StartShards, Traffic, bind,
+};
 use crate::service::{Services, rpcs};
-use crate::snapshot::{RestoreError, adopt};
+use crate::snapshot::RestoreError;
 use crate::standby::Standby;
 use crate::threads::readers::Readers;
 use crate::threads::turns::Turns;
@@ -65,6 +70,8 @@ pub struct RunningMember {
     stop: watch::Sender<bool>,
     addresses: Vec<ListenAddress>,
     was_removed: watch::Receiver<bool>,
+    rejoin: Rejoin,
+    probes: Probes,
     standby: Standby,
     /// The socket files of the peer port.
     _peer_files: SocketFiles,
@@ -128,7 +135,8 @@ pub enum StartError {
 impl From<BootstrapError> for StartError {
     fn from(error: BootstrapError) -> Self {
         match error {
-            BootstrapError::Discovery(DiscoveryError::Interrupted) => Self::Interrupted,
+            BootstrapError::Interrupted
+            | BootstrapError::Discovery(DiscoveryError::Interrupted) => Self::Interrupted,
             error => Self::Bootstrap(error),
         }
     }
@@ -152,10 +160,11 @@ impl RunningMember {
             made.map_err(|error| StartError::Tls("the generated certificate", error))?;
         }
         let revocations = Revocations::default();
-        let client_tls = client_handshakes(&config, &revocations)?;
-        let peer_tls = peer_tls(&config, &revocations)?;
+        let client_tls = client_handshakes(&config, &revocations)?.map(Arc::new);
+        let peer_tls = peer_tls::load(&config, &revocations)
+            .map_err(|error| StartError::Tls("members", error))?;
         let certificates = Certificates::new(
-            client_tls.as_ref(),
+            client_tls.as_deref(),
             peer_tls.as_ref(),
             &config.replicator_certificates,
         );
@@ -167,6 +176,8 @@ impl RunningMember {
         )?;
         let metrics = listen(&config, &config.listen_metrics, "listen-metrics-urls")?;
         let peers = listen(&config, &config.listen_peer, "listen-peer-urls")?;
+        let mut probes = Probes::new(&metrics, client_tls.clone())?;
+        probes.serve("the member is looking for its cluster")?;
         let addresses = clients.addresses().to_vec();
         let clients_speak = match http.addresses() {
             [] => Traffic::All,
@@ -177,13 +188,22 @@ impl RunningMember {
             (http, Traffic::Http),
             (metrics, Traffic::Metrics),
         ];
-        let stored = match DataDir::identity(&config.data_dir) {
-            Err(DataDirError::Etcd { .. }) => {
-                Some(adopt(&config.data_dir, config.wal_dir.as_deref())?)
-            }
-            found => found?,
+        let (peers, _peer_files) = peers.for_peers();
+        let peer_ports = PeerPorts {
+            listeners: &peers,
+            tls: peer_tls.as_ref(),
         };
-        let bootstrap = identify(&config.bootstrap(), stored, peer_tls.as_ref(), &interrupted)?;
+        let stored = stored_identity::<StartError>(&config)?;
+        let waiting = |reason: &str| probes.report_wait(reason);
+        let bootstrap = identify(
+            &config.bootstrap(),
+            stored,
+            peer_ports,
+            &interrupted,
+            &waiting,
+        )?;
+        config.consensus.permanent_peer_urls = permanent_peer_urls(&config.bootstrap())?;
+        let rejoin = Rejoin::of(&config);
         let identity = bootstrap.identity;
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
         let lease_clock = Arc::new(RunningClock::new(BootClock));
@@ -214,7 +234,7 @@ impl RunningMember {
             interruptions: interrupt,
             reader: Mutex::new(None),
         });
-        let (peers, _peer_files) = peers.for_peers();
+        probes.set_reason("the member is opening its data");
         let (consensus, reader) = Consensus::start(
             raft_config(&config, &budget, bootstrap, peer_tls),
             peers,
@@ -262,10 +282,14 @@ impl RunningMember {
         });
         let standby = Standby::new(&member, lessor.clone())?;
         let runtime = Builder::new_current_thread().enable_all().build()?;
+        probes.set_reason("the member has no leader, or has not caught up with it; a majority of the members must run");
         runtime.block_on(async {
             let mut was_removed = was_removed.clone();
             tokio::select! {
-                Ok(_) = was_removed.wait_for(|removed| *removed) => Err(StartError::Removed),
+                Ok(_) = was_removed.wait_for(|removed| *removed) => {
+                    rejoin.at_next_start();
+                    Err(StartError::Removed)
+                }
                 prepared = prepare_cluster(&member) => prepared,
                 // If the sender is gone, the start can no longer be interrupted.
                 Ok(_) = interrupted.wait_for(|stop| *stop) => Err(StartError::Interrupted),
@@ -273,6 +297,7 @@ impl RunningMember {
         })?;
         let background =
             start_background(member.clone(), lessor.clone(), lease_clock, queued_changes)?;
+        probes.pause();
         let shards = start_shards(member, lessor, hub_queues, ports, client_tls)?;
         Ok(Self {
             consensus,
@@ -282,6 +307,8 @@ impl RunningMember {
             stop,
             addresses,
             was_removed,
+            rejoin,
+            probes,
             standby,
             _peer_files,
             _export: export,
@@ -306,10 +333,16 @@ impl RunningMember {
 
     /// Stops the member. It accepts no further calls, gives open ones some time to end, and flushes
     /// the applied writes.
-    pub fn shutdown(self) {
+    pub fn shutdown(mut self) {
+        if *self.was_removed.borrow() {
+            self.rejoin.at_next_start();
+        }
         // Transfer the leadership while clients are still served, so that they hardly notice.
         self.runtime.block_on(self.consensus.hand_over());
         self.stop.send_replace(true);
+        if let Err(error) = self.probes.serve("the member is stopping") {
+            tracing::warn!(%error, "health checks get no response while the member stops");
+        }
         self.shards.join();
         if self.background.join().is_err() {
             tracing::error!("the background thread panicked");
@@ -427,7 +460,7 @@ fn start_shards(
     lessor: Arc<Lessor>,
     hub_queues: Vec<Arc<HubQueue>>,
     ports: Vec<(Bound, Traffic)>,
-    tls: Option<Handshakes>,
+    tls: Option<Arc<Handshakes>>,
 ) -> io::Result<Shards> {
     let config = &member.config;
     let limits = ConnectionLimits {
@@ -479,22 +512,6 @@ fn client_handshakes(
         "tls-client",
         shard_count(config),
     )?))
-}
-
-/// Reads the certificates for members. One thread is enough for their few handshakes.
-fn peer_tls(config: &Config, revocations: &Revocations) -> Result<Option<PeerTls>, StartError> {
-    let Some(settings) = config.peer_tls.clone() else {
-        return Ok(None);
-    };
-    let unusable = |error| StartError::Tls("members", error);
-    let connector = Connector::new(settings.clone()).map_err(unusable)?;
-    let acceptor = Acceptor::new(settings, &[]).map_err(unusable)?;
-    Ok(Some(PeerTls {
-        connector: Arc::new(connector),
-        handshakes: Arc::new(Handshakes::start(acceptor, "tls-peer", 1)?),
-        revocations: revocations.clone(),
-        local_ip: config.peer_local_ip,
-    }))
 }
 
 fn shard_count(config: &Config) -> usize {

@@ -192,6 +192,11 @@ fn counts(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Famili
             "The total number of successful learner promotions while this member is leader.",
             counted.promotions.get(),
         ),
+        (
+            "keystead_history_conflicts_total",
+            "Connections and pings that showed another member to have the data of another incarnation of the cluster.",
+            counted.history_conflicts.get(),
+        ),
     ] {
         families.counter(name, help, count);
     }

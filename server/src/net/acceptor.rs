@@ -32,7 +32,7 @@ pub(super) type NewConnection = (AcceptedSocket, Traffic, OwnedSemaphorePermit);
 pub(super) fn start(
     ports: Vec<(Bound, Traffic)>,
     shards: Vec<Connections>,
-    tls: Option<Handshakes>,
+    tls: Option<Arc<Handshakes>>,
     connections: usize,
     stopping: watch::Receiver<bool>,
 ) -> io::Result<JoinHandle<()>> {
@@ -42,13 +42,7 @@ pub(super) fn start(
         warned: None,
     };
     thread::spawn("acceptor".to_owned(), move |runtime| {
-        runtime.block_on(accept_all(
-            ports,
-            shards,
-            tls.map(Arc::new),
-            permits,
-            stopping,
-        ));
+        runtime.block_on(accept_all(ports, shards, tls, permits, stopping));
     })
 }
 

@@ -51,7 +51,7 @@ impl Bound {
             let listener = match listener {
                 Listener::Tcp(listener) => PeerListener::Tcp(listener),
                 Listener::Unix(file, listener) => {
-                    files.push(file);
+                    files.extend(file);
                     PeerListener::Unix(listener)
                 }
             };
@@ -97,7 +97,8 @@ pub fn bind(addresses: &[Listen], share_ports: bool) -> Result<Bound, (ListenAdd
 /// A bound listener.
 pub(super) enum Listener {
     Tcp(StdTcpListener),
-    Unix(SocketFile, StdUnixListener),
+    /// Only the first handle to a socket owns its file.
+    Unix(Option<SocketFile>, StdUnixListener),
 }
 
 /// A listener that is registered with the current runtime.
@@ -105,12 +106,20 @@ pub(super) enum RegisteredListener {
     Tcp(TcpListener),
     /// Dropped before the listener, so that no client finds a file without a listener.
     Unix {
-        _file: SocketFile,
+        _file: Option<SocketFile>,
         listener: UnixListener,
     },
 }
 
 impl Listener {
+    /// Another handle to the same socket.
+    pub(super) fn try_clone(&self) -> io::Result<Self> {
+        Ok(match self {
+            Self::Tcp(listener) => Self::Tcp(listener.try_clone()?),
+            Self::Unix(_, listener) => Self::Unix(None, listener.try_clone()?),
+        })
+    }
+
     /// Registers the listener with the current runtime.
     pub(super) fn register(self) -> io::Result<RegisteredListener> {
         Ok(match self {
@@ -175,7 +184,7 @@ fn listen(
             remove_stale(path)?;
             let listener = listen_unix(path)?;
             let file = SocketFile(path.clone());
-            Ok((Listener::Unix(file, listener), address.clone()))
+            Ok((Listener::Unix(Some(file), listener), address.clone()))
         }
     }
 }

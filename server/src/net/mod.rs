@@ -19,6 +19,7 @@ mod http_request;
 mod intake;
 mod listener;
 mod loopback;
+mod probes;
 mod protocol;
 pub(crate) mod rejection;
 mod shard;
@@ -48,6 +49,7 @@ use crate::metrics::ClientMeter;
 pub use http_request::{Http2Body, HttpRequest, RequestBody, ResponseBody, WebSocketCall};
 pub use listener::{Bound, SocketFiles, bind};
 pub use loopback::{Answers, Loopback, Received, Requests};
+pub(crate) use probes::Probes;
 pub use shard::{Shards, StartShards};
 
 /// The most bytes in the headers of a request, in either version of HTTP: the limit of Go's server.

@@ -27,7 +27,7 @@ pub struct StartShards<F> {
     /// The limits of connections.
     pub limits: ConnectionLimits,
     /// Performs the TLS handshakes of encrypted addresses.
-    pub tls: Option<Handshakes>,
+    pub tls: Option<Arc<Handshakes>>,
     /// The maximum number of open connections. Further ones wait in the listen backlog until one closes.
     pub connections: usize,
     /// Creates the handler of the shard with this number.

@@ -35,8 +35,8 @@ pub(crate) fn adopt(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Identity,
     }
     let dir = RestoredDir::convert(data_dir, identity)?;
     tracing::info!(dir = %data_dir.display(), "converting the data that etcdutl has restored");
-    let restored = build(&source, &what, founding, &dir.store())?;
-    dir.finish(POSITION)?;
+    let (restored, incarnation) = build(&source, &what, founding, &dir.store())?;
+    dir.finish(POSITION, incarnation)?;
     tracing::info!(
         revision = restored.revision,
         keys = restored.keys,

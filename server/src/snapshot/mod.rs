@@ -33,7 +33,9 @@ pub(crate) use difference::{Difference, DifferenceError};
 pub use file_error::{FileError, FileProblem};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};
-pub use restore::{Restore, RestoreError, Restored, check_member, initial_members, restore};
+pub use restore::{
+    Restore, RestoreError, Restored, check_member, initial_members, restore, was_used,
+};
 pub(crate) use save::{Snapshot, Stamps};
 pub use status::{FileStatus, status};
 pub use unlinked_file::UnlinkedFile;

@@ -285,5 +285,5 @@ fn load(file: &Path, dir: &Path) -> Result<Restored, RestoreError> {
         ..Restore::default()
     };
     let source = checked.map_err(|problem| problem.of(file))?;
-    build(&source, &what, founding, dir)
+    Ok(build(&source, &what, founding, dir)?.0)
 }

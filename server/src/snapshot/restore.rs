@@ -16,12 +16,14 @@ use std::thread;
 
 use bytes::Bytes;
 use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
-use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row, Stamp};
+use keystead_checksum::crc32c_append;
+use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row, Stamp, TableEntry};
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Timeline;
 use keystead_raft::first_applied_state;
 use keystead_state::timeline::is_fence;
-use keystead_storage::data_dir::{DataDirError, RestoredDir};
+use keystead_storage::data_dir::{DataDir, DataDirError, Incarnation, RestoredDir, has_set_aside};
+use sha2::{Digest as _, Sha256};
 
 use super::buckets::{Buckets, Facts, FileRow};
 use super::file_error::{FileError, FileProblem};
@@ -121,9 +123,9 @@ pub fn restore(
         (built, verified)
     });
     // Damage in a page is reported first, because it has a place.
-    let restored = built?;
+    let (restored, incarnation) = built?;
     verified.map_err(in_file)?;
-    dir.finish(POSITION)?;
+    dir.finish(POSITION, incarnation)?;
     Ok(restored)
 }
 
@@ -139,6 +141,19 @@ pub fn check_member(config: &Config) -> Result<(), RestoreError> {
     Ok(())
 }
 
+/// Whether a member has ever had data in `data_dir`, so that a restore which is repeated at each start must leave it alone.
+///
+/// # Errors
+/// The directory cannot be read, or holds something else.
+pub fn was_used(data_dir: &Path) -> Result<bool, DataDirError> {
+    match DataDir::identity(data_dir) {
+        Ok(Some(_)) | Err(DataDirError::Etcd { .. }) => Ok(true),
+        Ok(None) => has_set_aside(data_dir),
+        Err(DataDirError::Unfinished(_)) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
 /// The id and the members of the cluster that a restore with `config` creates.
 ///
 /// # Errors
@@ -149,13 +164,13 @@ pub fn initial_members(config: &Config) -> Result<(u64, Vec<Member>), RestoreErr
     Ok((founding.identity.cluster_id, founding.initial_members))
 }
 
-/// Builds the store in `dir`. Returns what it has.
+/// Builds the store in `dir`. Returns what it has, and the incarnation that all members with this state get.
 pub(super) fn build(
     source: &Source,
     what: &Restore,
     founding: Bootstrap,
     dir: &Path,
-) -> Result<Restored, RestoreError> {
+) -> Result<(Restored, Incarnation), RestoreError> {
     let read = read_changes(source, dir);
     let (mut facts, replaced) = read.map_err(|problem| problem.of(&what.file))?;
     let options = Options {
@@ -167,19 +182,50 @@ pub(super) fn build(
     };
     let keys = replaced.live_keys();
     let mut store = NewStore::begin(dir, options)?;
-    let last = copy_rows(&source.buckets, replaced, &mut store, &what.file)?;
+    // A bump compacts all rows, whether this restore makes it or etcdutl has made it.
+    let compacted = match what.bump_revision {
+        0 => compacted(&facts),
+        _ => i64::MAX,
+    };
+    let (last, rows_crc) = copy_rows(&source.buckets, replaced, &mut store, compacted, &what.file)?;
     let mut cut = cut(&facts, last, &founding);
     let further =
         facts
             .tables
             .restore_entries(what.keep_leases, what.parent.as_ref(), cut.revision);
     store.rows(last_row(&mut cut, last, what.bump_revision)?)?;
-    facts.tables.members = founding.initial_members;
     // The alarms of a promotion have stopped an etcd, and say nothing about its data.
     facts.tables.alarms.retain(|it| !is_fence(it.member_id));
-    store.finish(&cut, &[facts.tables.entries(), further].concat())?;
     let revision = cut.revision;
-    Ok(Restored { revision, keys })
+    let restored = Restored { revision, keys };
+    facts.tables.members.clear();
+    let incarnation = incarnation(
+        revision,
+        rows_crc,
+        facts.tables.entries().iter().chain(&further),
+    );
+    facts.tables.members = founding.initial_members;
+    store.finish(&cut, &[facts.tables.entries(), further].concat())?;
+    Ok((restored, incarnation))
+}
+
+/// Members that are restored separately form a cluster only if this is equal. It leaves out what may differ between two
+/// files with the same state: their pages, and the rows that a compaction may not have removed yet.
+fn incarnation<'a>(
+    revision: i64,
+    rows_crc: u32,
+    tables: impl Iterator<Item = &'a TableEntry>,
+) -> Incarnation {
+    let mut digest = Sha256::new();
+    digest.update(revision.to_be_bytes());
+    digest.update(rows_crc.to_be_bytes());
+    for entry in tables {
+        digest.update(&entry.key);
+        digest.update(&entry.value);
+    }
+    let digest = digest.finalize();
+    let first = digest.first_chunk().expect("SHA-256 has 32 bytes");
+    Incarnation::restored(u64::from_be_bytes(*first))
 }
 
 /// As in etcdutl, the directory for the log must be new. The first start creates the log.
@@ -205,26 +251,29 @@ fn read_changes(source: &Source, dir: &Path) -> Result<(Facts, Replaced), FilePr
     Ok((facts, changes.resolve(dir)?))
 }
 
-/// Copies all rows to the store. Returns the revision of the last one, 0 if there is none. One thread reads while this one
-/// writes.
+/// Copies all rows to the store. Returns the revision of the last one, 0 if there is none, and a checksum of those after
+/// `compacted`. One thread reads while this one writes.
 fn copy_rows(
     buckets: &Buckets,
     replaced: Replaced,
     store: &mut NewStore,
+    compacted: i64,
     path: &Path,
-) -> Result<i64, RestoreError> {
+) -> Result<(i64, u32), RestoreError> {
     let (sender, batches) = sync_channel(WAITING_BATCHES);
     thread::scope(|scope| {
         let reading = scope.spawn(move || send_rows(buckets, replaced, &sender));
-        let mut last = 0;
+        let (mut last, mut crc) = (0, 0);
         // If the store fails, the dropped receiver ends the other thread.
         for batch in batches {
             last = batch.last().map_or(last, |row: &Row| row.revision.main);
+            let kept = batch.iter().filter(|row| row.revision.main > compacted);
+            crc = kept.fold(crc, |crc, row| crc32c_append(crc, &row.payload));
             store.rows(batch)?;
         }
         let read = reading.join().expect("reading a file does not panic");
         read.map_err(|problem| problem.of(path))?;
-        Ok(last)
+        Ok((last, crc))
     })
 }
 
@@ -282,10 +331,7 @@ impl Batch {
 /// The state of the new store before its revision is bumped.
 fn cut(facts: &Facts, last: i64, founding: &Bootstrap) -> Cut {
     let physically_compacted = facts.finished_compaction.unwrap_or(-1);
-    let compacted = facts
-        .scheduled_compaction
-        .unwrap_or(-1)
-        .max(physically_compacted);
+    let compacted = compacted(facts);
     Cut {
         // A compaction up to the last revision may have removed its row.
         revision: last.max(compacted).max(1),
@@ -294,6 +340,14 @@ fn cut(facts: &Facts, last: i64, founding: &Bootstrap) -> Cut {
         position: POSITION,
         applied: Some(first_applied_state(&founding.initial_members, POSITION)),
     }
+}
+
+/// The revision of the file's last compaction, or -1.
+fn compacted(facts: &Facts) -> i64 {
+    facts
+        .scheduled_compaction
+        .max(facts.finished_compaction)
+        .unwrap_or(-1)
 }
 
 /// The row that a store needs at its newest revision, if the file has none there. It has no key, so no request finds it.

@@ -73,7 +73,10 @@ async fn a_member_with_another_token_or_initial_cluster_reports_a_cluster_id_mis
             })
             .await;
             cluster.member(2).kill();
-            cluster.member(2).wipe();
+            // Keystead creates no directory if it learns of the mismatch before it bootstraps.
+            if std::path::Path::new(cluster.member(2).flag("--data-dir")).exists() {
+                cluster.member(2).wipe();
+            }
             cluster.member(2).set_flag(flag, &valid);
         }
         cluster.member(2).launch();

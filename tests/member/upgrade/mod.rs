@@ -63,7 +63,7 @@ impl WithLearner {
     async fn dial_as(&self, newest_format: u32) -> (Peer, Welcome) {
         let hello = Hello {
             newest_format,
-            ..self.hello
+            ..self.hello.clone()
         };
         Peer::dial(self.leader.flag("--listen-peer-urls"), hello).await
     }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use keystead_server::Config;
-use keystead_server::config::{DEFAULT_CLIENT_URL, DEFAULT_PEER_URL};
+use keystead_server::config::{ClusterState, DEFAULT_CLIENT_URL, DEFAULT_PEER_URL};
 
 use super::gates::{self, Gates};
 use crate::serve::addresses::{advertised, urls};
@@ -32,7 +32,7 @@ pub const FLAGS: &[Flag] = &[
         "initial-cluster-state",
         Kind::Text,
         "new",
-        "new, or existing to join a running cluster",
+        "new, existing to join a running cluster, or auto to bootstrap, join or replace this member as needed",
     ),
     field(
         "initial-cluster-token",
@@ -55,7 +55,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "force-new-cluster",
         |config| &mut config.consensus.force_new_cluster,
-        "Makes this member a new cluster of its own with its data. The other members are removed permanently",
+        "Makes this member a cluster of its own with its data, once. Prefer `keystead recover`, which checks first",
     ),
     derived(
         "advertise-client-urls",
@@ -77,7 +77,17 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
         config.peer_local_ip = local_ip(given)?;
     }
     config.initial_cluster = initial_cluster(given);
-    config.joins = given.parse("initial-cluster-state", cluster_state)?;
+    config.cluster_state = given.parse("initial-cluster-state", cluster_state)?;
+    if config.cluster_state == ClusterState::Auto {
+        if config.discovery.is_some() {
+            return Err(
+                "--initial-cluster-state=auto needs --initial-cluster in place of discovery"
+                    .to_owned()
+                    .into(),
+            );
+        }
+        config.auto_promote = true;
+    }
     let lacks_advertised_urls =
         given.get("listen-client-urls").is_some() && given.get("advertise-client-urls").is_none();
     // With a configuration file, etcd uses its default for the missing URLs instead.
@@ -123,11 +133,11 @@ fn initial_cluster(given: &Given) -> Option<String> {
     listed.or_else(|| without_domain.then(String::new))
 }
 
-/// Returns true if the member joins a running cluster.
-fn cluster_state(text: &str) -> Result<bool, String> {
+fn cluster_state(text: &str) -> Result<ClusterState, String> {
     match text {
-        "new" => Ok(false),
-        "existing" => Ok(true),
+        "new" => Ok(ClusterState::New),
+        "existing" => Ok(ClusterState::Existing),
+        "auto" => Ok(ClusterState::Auto),
         _ => Err("invalid value".to_owned()),
     }
 }

@@ -14,6 +14,7 @@ use keystead_mvcc::{Read as _, Store};
 use keystead_proto::internal::Record;
 use keystead_state::{Applied, Format, Outcome, Reader, Requests, State, loggable, stored_rows};
 use keystead_storage::blocking::{drop_blocking, run_blocking, simulated};
+use keystead_storage::data_dir::Incarnation;
 use keystead_storage::flusher;
 use keystead_storage::position_after;
 use keystead_storage::wal::Wal;
@@ -90,6 +91,11 @@ impl Machine {
         let requests = match entry.payload {
             Payload::Normal(proposal) => {
                 let read = encoding::entry(proposal.stored).map_err(io::Error::other)?;
+                if read.incarnation_id != 0 {
+                    let (origin, id) = (read.incarnation_origin, read.incarnation_id);
+                    let own = &self.context.member_state.incarnation;
+                    own.set(Incarnation { origin, id }).await;
+                }
                 (origins, records) = (read.origins, read.records);
                 let requests = Requests::read(&records).map_err(io::Error::other)?;
                 format = format.max(Format::numbered(read.version));

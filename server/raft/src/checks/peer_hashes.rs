@@ -18,7 +18,7 @@ use crate::config::PeerTls;
 use crate::peers::DIAL_TIMEOUT;
 use crate::peers::dial::connect;
 use crate::peers::frame::{self, FrameReader};
-use crate::peers::handshake::{HandshakeError, handshake, send};
+use crate::peers::handshake::{HandshakeError, handshake, hello, send};
 use crate::peers::socket::Socket;
 
 /// The hash of another member's history.
@@ -118,7 +118,7 @@ async fn dial(
 ) -> Result<(Reader, Writer), HandshakeError> {
     let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
     let mut frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
-    handshake(me, to, Line::Hash, None, &mut frames, &mut writer).await?;
+    handshake(&hello(me, to, Line::Hash), &mut frames, &mut writer).await?;
     Ok((frames, writer))
 }
 

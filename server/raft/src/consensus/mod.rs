@@ -1,5 +1,6 @@
 //! The interface that the server uses. None of openraft's types appear in it.
 
+mod connectivity;
 mod hashes;
 mod start;
 pub(crate) mod tail;
@@ -51,7 +52,8 @@ pub(crate) struct Inner {
     pub(crate) store: keystead_mvcc::Store,
     disks: Arc<Disks>,
     unflushed_limit_bytes: u64,
-    members: Members,
+    members: Arc<Members>,
+    connectivity: connectivity::Connectivity,
     leadership_transfer: LeadershipTransfer,
     /// After this much silence, the leader (or the leader's quorum) counts as lost.
     leader_lost: Duration,
@@ -162,6 +164,12 @@ impl Consensus {
     /// and client URLs are those that are applied here.
     pub fn members(&self) -> Vec<Member> {
         self.0.members.list()
+    }
+
+    /// Whether this member may publish its client URLs: the leader reaches this very process, which it would not do for a
+    /// clone, and the member knows which incarnation of the cluster it has joined.
+    pub fn has_joined(&self) -> bool {
+        self.status().leader != 0 && !self.0.peers.shared.histories.own().is_provisional()
     }
 
     /// Whether this member is a learner. False if it is not a member at all. Reads an atomic.

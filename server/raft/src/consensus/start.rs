@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use keystead_state::Reader;
 use keystead_storage::blocking::drive;
-use keystead_storage::data_dir::Ballast;
+use keystead_storage::data_dir::{Ballast, Marker};
 use keystead_storage::flusher;
 use parking_lot::Mutex;
 
+use super::connectivity::Connectivity;
 use super::{Consensus, Inner};
 use crate::applying::forwarded_writes::ForwardedWrites;
 use crate::applying::machine::{ApplyContext, Machine};
@@ -19,7 +20,6 @@ use crate::flushing::host::FlusherHost;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::log_storage::{LogReader, LogStorage};
 use crate::member_state::MemberState;
-use crate::membership::Members;
 use crate::peers;
 use crate::proposing::queue::ProposalQueue;
 use crate::reading::reads;
@@ -66,6 +66,9 @@ impl Consensus {
             stored_state,
             install_marker,
         } = open::open(&config, log).await?;
+        if Marker::Diverged.is_set(&config.data_dir)? {
+            return Err(StartError::Diverged);
+        }
         observer.opened(&reader);
         if config.initial_corrupt_check {
             initial::check(&config, &reader)?;
@@ -73,6 +76,7 @@ impl Consensus {
         let identity = config.identity;
         let member_id = identity.member_id;
         let member_state = Arc::new(MemberState::of(member_id));
+        member_state.incarnation.open(&config.data_dir)?;
         let log = LogStorage::new(
             wal.clone(),
             &recovered,
@@ -131,6 +135,7 @@ impl Consensus {
         let Running {
             raft,
             peers,
+            members,
             stop,
             ends,
         } = core::start(Core {
@@ -154,7 +159,6 @@ impl Consensus {
         .await?;
         let core = Mutex::new(Some((stop, ends)));
         let flusher = handle;
-        let members = Members::new(raft.clone(), reader.clone(), peers.clone(), &config);
         let leadership_transfer = LeadershipTransfer::new(raft.clone(), &config);
         let member = Inner {
             queue,
@@ -168,6 +172,7 @@ impl Consensus {
             unflushed_limit_bytes,
             members,
             leadership_transfer,
+            connectivity: Connectivity::new(),
             leader_lost,
             election_timeout,
             identity,

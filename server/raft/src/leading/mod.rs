@@ -2,6 +2,7 @@
 
 pub(crate) mod failover;
 pub(crate) mod heartbeats;
+pub(crate) mod incarnation;
 pub(crate) mod leadership;
 pub(crate) mod placement;
 pub(crate) mod slow_disk;

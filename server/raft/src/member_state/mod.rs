@@ -3,6 +3,7 @@
 //!
 //! Written by the log storage, the state machine, the flusher and the leadership task; read by `Consensus`.
 
+pub(crate) mod incarnation;
 mod peer_urls;
 mod suspend;
 pub(crate) mod tails;
@@ -19,6 +20,7 @@ use tokio::time::Instant;
 
 use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
+use incarnation::OwnIncarnation;
 use peer_urls::PeerUrls;
 use suspend::SuspendDetector;
 use tails::Tails;
@@ -39,6 +41,7 @@ pub(crate) struct MemberState {
     /// Whether this member is a learner.
     learner: AtomicBool,
     unflushed_bytes: AtomicU64,
+    pub(crate) incarnation: OwnIncarnation,
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
     pub(crate) tails: Tails,
@@ -69,6 +72,7 @@ impl MemberState {
             lone_voter: AtomicBool::new(false),
             learner: AtomicBool::new(false),
             unflushed_bytes: AtomicU64::new(0),
+            incarnation: OwnIncarnation::default(),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
             tails: Tails::default(),
@@ -173,6 +177,11 @@ impl MemberState {
                     .saturating_sub(Duration::from_millis(heard)),
             ),
         }
+    }
+
+    /// Whether this member leads, or has heard from its leader within the election `timeout`.
+    pub(crate) fn has_leader(&self, timeout: Duration) -> bool {
+        self.leading.load(Ordering::Acquire) || self.leader_silence().is_some_and(|it| it < timeout)
     }
 
     /// Whether this member leads, and a quorum acknowledged that less than an election `timeout` ago.

@@ -6,6 +6,7 @@
 //! has the entry on disk. That is safe: the next leader needs the vote of one of them, by the old membership and by the new
 //! one, so it has the entry.
 
+mod automatic;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,8 @@ pub(crate) struct Members {
     raft: Raft,
     reader: Reader,
     peers: Peers,
+    /// See [`Config::permanent_peer_urls`].
+    permanent_peer_urls: Option<Vec<String>>,
     strict: bool,
     max_learners: usize,
     heartbeat: Duration,
@@ -62,6 +65,7 @@ impl Members {
             raft,
             reader,
             peers,
+            permanent_peer_urls: config.permanent_peer_urls.clone(),
             strict: config.strict_reconfig_check,
             max_learners: config.max_learners,
             heartbeat: config.heartbeat,

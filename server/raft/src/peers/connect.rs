@@ -3,13 +3,14 @@
 use std::io;
 use std::pin::pin;
 
-use keystead_proto::peer::Line;
+use keystead_proto::peer::{Hello, Line, Welcome};
 use keystead_state::Format;
 use tokio::time::{sleep, timeout};
 
 use super::Shared;
 use super::dial;
-use super::handshake::{HandshakeError, handshake};
+use super::handshake::{HandshakeError, OTHER_CLUSTER, accepted, exchange, hello};
+use super::histories::Conflict;
 use super::socket::OpenConnection;
 
 /// Connects to `target`. If the dial fails or takes long, also asks `target` to dial back.
@@ -103,11 +104,38 @@ async fn greet(
     mut connection: OpenConnection,
 ) -> Result<OpenConnection, HandshakeError> {
     let OpenConnection { frames, writer } = &mut connection;
-    let seen = shared.witness.seen(target);
-    let welcome = handshake(shared.me, target, line, seen, frames, writer).await?;
+    let hello = Hello {
+        seen: shared.witness.seen(target),
+        claim: Some(shared.histories.claim(target)),
+        ..hello(shared.me, target, line)
+    };
+    let welcome = exchange(&hello, frames, writer).await?;
+    compare_histories(shared, target, &welcome).await?;
+    let welcome = accepted(welcome)?;
     shared.witness.check(target, welcome.seen);
     let newest = Format::numbered(welcome.newest_format);
     let met = shared.agreement.meet(target, newest);
     met.map_err(HandshakeError::Refused)?;
     Ok(connection)
+}
+
+/// A listener that refuses the connection sends its claim too, so that the right one of the two members stops.
+async fn compare_histories(
+    shared: &Shared,
+    target: u64,
+    welcome: &Welcome,
+) -> Result<(), HandshakeError> {
+    let histories = &shared.histories;
+    match welcome.claim {
+        _ if welcome.removed => Ok(()),
+        None if !welcome.refusal.is_empty() => Ok(()),
+        Some(claim) if welcome.refusal.starts_with(OTHER_CLUSTER) => {
+            histories.resolve(histories.meet_other_cluster(target, claim));
+            Ok(())
+        }
+        claim => histories.meet(target, claim).await.map_err(|conflict| {
+            histories.resolve(conflict);
+            HandshakeError::Refused(Conflict::REFUSAL.to_owned())
+        }),
+    }
 }

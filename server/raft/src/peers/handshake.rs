@@ -5,7 +5,7 @@
 use std::io;
 
 use bytes::BytesMut;
-use keystead_proto::peer::{Durable, Hello, Line, Welcome};
+use keystead_proto::peer::{Hello, Line, Welcome};
 use keystead_state::{Format, NewerFormat};
 use keystead_storage::data_dir::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -35,20 +35,9 @@ pub(crate) enum HandshakeError {
     Io(#[from] io::Error),
 }
 
-/// Does the dialling side's half of the handshake. `seen` is the most that the listener has reported to this member.
-pub(crate) async fn handshake<R, W>(
-    me: Identity,
-    to: u64,
-    line: Line,
-    seen: Option<Durable>,
-    frames: &mut FrameReader<R>,
-    writer: &mut W,
-) -> Result<Welcome, HandshakeError>
-where
-    R: AsyncRead + Unpin,
-    W: AsyncWrite + Unpin,
-{
-    let hello = Hello {
+/// The first message of a connection from `me` to the member `to`.
+pub(crate) fn hello(me: Identity, to: u64, line: Line) -> Hello {
+    Hello {
         version: VERSION,
         cluster_id: me.cluster_id,
         from: me.member_id,
@@ -56,11 +45,41 @@ where
         line: line.into(),
         dials_back: true,
         newest_format: Format::NEWEST.number(),
-        seen,
-    };
-    send(writer, &hello).await?;
-    let welcome = frames.next().await?;
-    let welcome: Welcome = welcome.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
+        ..Hello::default()
+    }
+}
+
+/// Does the dialling side's half of the handshake.
+pub(crate) async fn handshake<R, W>(
+    hello: &Hello,
+    frames: &mut FrameReader<R>,
+    writer: &mut W,
+) -> Result<Welcome, HandshakeError>
+where
+    R: AsyncRead + Unpin,
+    W: AsyncWrite + Unpin,
+{
+    accepted(exchange(hello, frames, writer).await?)
+}
+
+/// Sends `hello`, and returns the response without checking it.
+pub(super) async fn exchange<R, W>(
+    hello: &Hello,
+    frames: &mut FrameReader<R>,
+    writer: &mut W,
+) -> io::Result<Welcome>
+where
+    R: AsyncRead + Unpin,
+    W: AsyncWrite + Unpin,
+{
+    send(writer, hello).await?;
+    let welcome = frames.next().await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+    frames.accept_large_frames();
+    Ok(welcome)
+}
+
+/// Checks that the listener has accepted the connection.
+pub(super) fn accepted(welcome: Welcome) -> Result<Welcome, HandshakeError> {
     if welcome.removed {
         return Err(HandshakeError::Removed);
     }
@@ -74,7 +93,6 @@ where
     if welcome.version != VERSION {
         return Err(HandshakeError::Refused(other_version(welcome.version)));
     }
-    frames.accept_large_frames();
     Ok(welcome)
 }
 
@@ -169,20 +187,38 @@ mod tests {
             (
                 Hello {
                     cluster_id: 9,
-                    ..right
+                    ..right.clone()
                 },
                 "cluster ID mismatch",
             ),
-            (Hello { to: 3, ..right }, "swapped"),
-            (Hello { from: 2, ..right }, "connected to itself"),
+            (
+                Hello {
+                    to: 3,
+                    ..right.clone()
+                },
+                "swapped",
+            ),
+            (
+                Hello {
+                    from: 2,
+                    ..right.clone()
+                },
+                "connected to itself",
+            ),
             (
                 Hello {
                     version: 2,
-                    ..right
+                    ..right.clone()
                 },
                 "versions 1 and 2",
             ),
-            (Hello { line: 99, ..right }, "unknown purpose"),
+            (
+                Hello {
+                    line: 99,
+                    ..right.clone()
+                },
+                "unknown purpose",
+            ),
         ];
         for (hello, expected) in cases {
             let reason = refusal(&hello, ME).unwrap();

@@ -5,8 +5,10 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use futures::future::join_all;
 use keystead_proto::etcdserverpb::Member;
-use keystead_proto::peer::Line;
+use keystead_proto::peer::{Hello, Line};
 use keystead_state::Format;
 use keystead_storage::data_dir::Identity;
 use prost::Message as _;
@@ -17,7 +19,7 @@ use tokio::time::timeout;
 
 use super::dial::connect;
 use super::frame::{self, FrameReader};
-use super::handshake::{HandshakeError, handshake};
+use super::handshake::{HandshakeError, handshake, hello};
 use crate::config::PeerTls;
 use crate::task::boxed;
 
@@ -40,7 +42,7 @@ pub enum NoRoster {
 }
 
 /// The member list of a cluster, as one member knows it.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Roster {
     /// The cluster's id.
     pub cluster_id: u64,
@@ -48,6 +50,23 @@ pub struct Roster {
     pub format: Format,
     /// The members, sorted by id. Empty if the member that responded has no log entry yet.
     pub members: Vec<Member>,
+    /// The id of the member that responded. This and the following fields are empty if it runs an earlier release.
+    pub member_id: u64,
+    /// Identifies its process.
+    pub process: u64,
+    /// Whether it leads or has just heard from its leader.
+    pub has_leader: bool,
+    /// The term and index of the last entry in its log.
+    pub last: (u64, u64),
+    /// The leader's response to a request to join: the new member's id, or why it must wait.
+    pub admission: Option<Result<u64, String>>,
+}
+
+impl Roster {
+    /// Whether the cluster has more than the first entry that each initial member writes: it had a leader, or was restored.
+    pub fn has_data(&self) -> bool {
+        self.last.1 > 0 || self.members.iter().any(|it| !it.client_urls.is_empty())
+    }
 }
 
 /// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits within `patience`, returns the
@@ -98,7 +117,7 @@ pub fn ask_for_members(
 
 async fn ask_or_probe(url: &str, tls: Option<&PeerTls>) -> Result<Roster, NoRoster> {
     let etcd = || Err(NoRoster::Etcd(url.to_owned()));
-    let mut asking = pin!(ask(url, tls));
+    let mut asking = pin!(ask(url, tls, None));
     let answer = match timeout(ETCD_PROBE_DELAY, &mut asking).await {
         Ok(Err(_)) if matches!(is_etcd(url, tls).await, Ok(true)) => return etcd(),
         Ok(answer) => answer,
@@ -130,14 +149,39 @@ pub(crate) fn is_from_etcd(bytes: &[u8]) -> bool {
     bytes.windows(ETCD_HEADER.len()).any(is_header)
 }
 
-async fn ask(url: &str, tls: Option<&PeerTls>) -> Result<Roster, HandshakeError> {
+/// Asks all `urls` at once, and returns their results in the same order within `limit`. `join` is sent as a request to join.
+pub(crate) async fn ask_each(
+    urls: &[String],
+    tls: Option<&PeerTls>,
+    join: Option<&Member>,
+    limit: Duration,
+) -> Vec<Result<Roster, String>> {
+    let asking = urls.iter().map(|url| {
+        let asked = timeout(limit, ask(url, tls, join));
+        asked.map(|asked| match asked {
+            Ok(roster) => roster.map_err(|error| error.to_string()),
+            Err(_) => Err("no response".to_owned()),
+        })
+    });
+    join_all(Vec::from_iter(asking)).await
+}
+
+async fn ask(
+    url: &str,
+    tls: Option<&PeerTls>,
+    join: Option<&Member>,
+) -> Result<Roster, HandshakeError> {
     let nobody = Identity {
         cluster_id: 0,
         member_id: 0,
     };
+    let inquiry = Hello {
+        join: join.map(Member::encode_to_vec).unwrap_or_default().into(),
+        ..hello(nobody, 0, Line::Inquiry)
+    };
     let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
     let mut frames = FrameReader::new(reader, frame::MAX_BYTES);
-    let welcome = handshake(nobody, 0, Line::Inquiry, None, &mut frames, &mut writer).await?;
+    let welcome = handshake(&inquiry, &mut frames, &mut writer).await?;
     let roster = welcome.roster.unwrap_or_default();
     let members = roster.members.into_iter().map(Member::decode);
     Ok(Roster {
@@ -146,5 +190,13 @@ async fn ask(url: &str, tls: Option<&PeerTls>) -> Result<Roster, HandshakeError>
         members: members
             .collect::<Result<_, _>>()
             .map_err(io::Error::other)?,
+        member_id: roster.member_id,
+        process: roster.process,
+        has_leader: roster.has_leader,
+        last: roster.last.map_or((0, 0), |last| (last.term, last.index)),
+        admission: match (roster.admitted, roster.not_admitted) {
+            (0, reason) => (!reason.is_empty()).then_some(Err(reason)),
+            (id, _) => Some(Ok(id)),
+        },
     })
 }

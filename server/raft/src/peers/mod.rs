@@ -14,6 +14,7 @@
 //! thread. For a single write those wake-ups were most of a cluster's cost.
 
 pub(crate) mod agreement;
+pub(crate) mod clone_check;
 pub(crate) mod connect;
 mod connection;
 pub(crate) mod dial;
@@ -23,8 +24,10 @@ pub(crate) mod encryption;
 pub(crate) mod faulty_connection;
 pub(crate) mod frame;
 pub(crate) mod handshake;
+pub(crate) mod histories;
+mod history_rules;
 mod inbound;
-mod member_list;
+pub(crate) mod member_list;
 mod network;
 mod older_copy;
 mod outbox;
@@ -55,10 +58,12 @@ use crate::callbacks::Observer;
 use crate::config::{Config, PeerTls};
 use crate::log_storage::LogReader;
 use crate::member_state::MemberState;
+use crate::member_state::incarnation::random_id;
 use crate::task::boxed;
 use agreement::Agreement;
 use connection::PeerConnection;
 use dial_back::DialBacks;
+use histories::Histories;
 use inbound::Inbound;
 use older_copy::Witness;
 
@@ -84,6 +89,9 @@ pub(crate) struct Shared {
     pub(crate) agreement: Agreement,
     pub(crate) dial_backs: DialBacks,
     pub(crate) witness: Witness,
+    pub(crate) histories: Histories,
+    /// Distinguishes this process from one that runs on a clone of its data.
+    pub(crate) process: u64,
     pub(crate) inbound: Inbound,
     /// What this member reports in its answers to pings; see `leading/failover.rs`.
     pub(crate) leader_loss: Mutex<Option<LeaderLoss>>,
@@ -98,6 +106,14 @@ impl Shared {
         log: LogReader,
     ) -> Self {
         Self {
+            histories: Histories::new(
+                config,
+                member_state.clone(),
+                observer.clone(),
+                reader.clone(),
+                log.clone(),
+            ),
+            process: random_id(),
             witness: Witness::new(config.identity.member_id, log, member_state.clone()),
             me: config.identity,
             tls: config.tls.clone(),

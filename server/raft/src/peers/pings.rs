@@ -22,9 +22,16 @@ pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
             let peers = peers.clone();
             // The connection itself notices a silent peer, and then ends the call.
             spawn(async move {
-                let pong = peers.ping(other, Ping::default()).await;
-                if let Some(durable) = pong.and_then(|pong| pong.durable) {
+                let Some(pong) = peers.ping(other, Ping::default()).await else {
+                    return;
+                };
+                if let Some(durable) = pong.durable {
                     peers.shared.witness.note(other, durable);
+                }
+                // The connection may be older than the id of the incarnation.
+                let histories = &peers.shared.histories;
+                if let Err(conflict) = histories.meet(other, pong.claim).await {
+                    histories.resolve(conflict);
                 }
             });
         }

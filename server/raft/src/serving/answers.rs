@@ -64,6 +64,7 @@ mod tests {
     const TAKEN: answer::What = answer::What::Taken(Nothing {});
     const PING: answer::What = answer::What::Ping(Pong {
         leader_loss: None,
+        claim: None,
         connected: Vec::new(),
         durable: None,
         disks: None,

@@ -85,7 +85,7 @@ impl PeerServer {
             ask::What::Append(append) => self.append(append).await,
             ask::What::Ballot(ballot) => self.vote(&ballot).await,
             ask::What::Transfer(transfer) => self.transfer(&transfer).await,
-            ask::What::Ping(ping) => Ok(answer::What::Ping(self.pong(ping))),
+            ask::What::Ping(ping) => Ok(answer::What::Ping(self.pong(from, ping))),
             ask::What::ReadIndex(asked) => self.read_index(from, asked).await,
             ask::What::Backing(vote) => self.confirm_vote(vote),
             ask::What::Forward(forward) => self.forward(forward, format).await,
@@ -142,7 +142,7 @@ impl PeerServer {
         Ok(answer::What::Appended(translate::appended(1, &result)))
     }
 
-    fn pong(&self, ping: Ping) -> Pong {
+    fn pong(&self, from: u64, ping: Ping) -> Pong {
         let flushed = last_flush(&self.context.flusher).ok().flatten();
         let flushed = flushed.and_then(|applied_state| applied_state.last);
         let flushed = flushed.map_or(0, |last| position_after(last.index));
@@ -151,6 +151,7 @@ impl PeerServer {
             durable: Some(self.shared.witness.durable(flushed)),
             disks: Some(self.context.disks.report(ping)),
             leader_loss: *self.shared.leader_loss.lock(),
+            claim: Some(self.shared.histories.claim(from)),
         }
     }
 

@@ -1,11 +1,15 @@
 //! The listeners of the peer port. They accept connections and do not read from them.
 
 use std::io;
+use std::time::Duration;
 
 use keystead_tls::Socket as Unpolled;
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 
 use crate::peers::encryption::Accepted;
+
+/// How long a new connection may take to complete the handshake.
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A listener for connections of other members.
 #[derive(Debug)]
@@ -24,6 +28,25 @@ pub enum PeerListener {
     /// A port of the simulated host.
     #[cfg(feature = "simulation")]
     Simulated(u16),
+}
+
+impl PeerListener {
+    /// Another handle to the same socket.
+    pub(super) fn try_clone(&self) -> io::Result<Self> {
+        Ok(match self {
+            Self::Tcp(listener) => Self::Tcp(listener.try_clone()?),
+            Self::Unix(listener) => Self::Unix(listener.try_clone()?),
+            Self::Encrypted {
+                listener,
+                may_be_plain,
+            } => Self::Encrypted {
+                listener: Box::new(listener.try_clone()?),
+                may_be_plain: *may_be_plain,
+            },
+            #[cfg(feature = "simulation")]
+            Self::Simulated(port) => Self::Simulated(*port),
+        })
+    }
 }
 
 /// A [`PeerListener`] that is registered with the core's runtime.

@@ -5,19 +5,18 @@ mod calls;
 mod connection_limit;
 mod hash;
 mod listener;
+pub(crate) mod lobby;
 mod log;
 mod snapshot;
+mod welcome;
 
 use std::io;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use keystead_proto::peer::{Hello, Line, Roster, Welcome};
-use keystead_state::Format;
+use keystead_proto::peer::{Hello, Line, Welcome};
 use keystead_storage::data_dir::InstallMarker;
 use keystead_storage::flusher;
-use openraft::async_runtime::WatchReceiver as _;
-use prost::Message as _;
 use tokio::io::ReadHalf;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -25,20 +24,18 @@ use tokio::time::timeout;
 
 use crate::disks::Disks;
 use crate::log_storage::LogReader;
+use crate::membership::Members;
 use crate::metrics::InProgress;
 use crate::peers::encryption::Accepted;
 use crate::peers::frame::FrameReader;
-use crate::peers::handshake::{OTHER_MEMBER, refusal, send, welcome};
+use crate::peers::handshake::{self, send};
 use crate::peers::socket::{OpenConnection, Socket};
 use crate::peers::{Peers, Shared, connect, is_from_etcd};
 use crate::proposing::queue::ProposalQueue;
 use crate::raft_handle::{Raft, member_ids};
 use crate::reading::reads::Reads;
 use crate::task::boxed;
-use crate::types::member_info::published_members;
 
-/// How long a new connection may take to complete the handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Answers of one connection that may wait for the socket.
 const WAITING_ANSWERS: usize = 1024;
 /// The pause after a failed accept, and between checks of the unflushed bytes.
@@ -47,7 +44,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 use answers::DEFERRED_ANSWER_DELAY;
 use connection_limit::{ConnectionLimit, ConnectionPermit};
 pub use listener::PeerListener;
-use listener::Port;
+use listener::{HANDSHAKE_TIMEOUT, Port};
 use snapshot::PartialSnapshot;
 
 /// The parts of this member that answer other members.
@@ -56,6 +53,7 @@ pub(crate) struct ServerContext {
     pub(crate) log: LogReader,
     pub(crate) queue: Arc<ProposalQueue>,
     pub(crate) reads: Reads,
+    pub(crate) members: Arc<Members>,
     pub(crate) reader: keystead_state::Reader,
     pub(crate) flusher: flusher::Handle,
     pub(crate) disks: Arc<Disks>,
@@ -130,7 +128,7 @@ async fn open(server: Arc<PeerServer>, accepted: Accepted) -> io::Result<OpenCon
         let refused = Welcome {
             removed: hello.cluster_id == server.shared.me.cluster_id
                 && server.context.reader.was_removed(hello.from),
-            ..welcome(Some(refusal))
+            ..handshake::welcome(Some(refusal))
         };
         send(&mut connection.writer, &refused).await?;
     }
@@ -190,8 +188,12 @@ async fn connection(
         });
     }
     let Some(hello) = hello? else { return Ok(()) };
-    let welcome = server.welcome(&hello);
-    send(&mut writer, &welcome).await?;
+    let (welcome, conflict) = server.welcome(&hello).await;
+    let sent = send(&mut writer, &welcome).await;
+    if let Some(conflict) = conflict {
+        server.shared.histories.resolve(conflict);
+    }
+    sent?;
     if hello.line() == Line::Inquiry || welcome.removed || !welcome.refusal.is_empty() {
         return Ok(());
     }
@@ -232,53 +234,4 @@ fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 
 fn disconnected() -> io::Error {
     io::ErrorKind::BrokenPipe.into()
-}
-
-impl PeerServer {
-    /// Decides whether to accept a connection.
-    fn welcome(&self, hello: &Hello) -> Welcome {
-        let agreement = &self.shared.agreement;
-        let answer = match refusal(hello, self.shared.me) {
-            Some(refusal) => welcome(Some(refusal)),
-            None if hello.line() == Line::Inquiry => self.roster(),
-            None => {
-                let met = agreement.meet(hello.from, Format::numbered(hello.newest_format));
-                Welcome {
-                    removed: self.context.reader.was_removed(hello.from),
-                    cluster_format: agreement.in_use().number(),
-                    seen: self.shared.witness.seen(hello.from),
-                    ..welcome(met.err())
-                }
-            }
-        };
-        if !answer.refusal.is_empty() {
-            let peer = format!("{:016x}", hello.from);
-            // Start scripts search for etcd's text to learn that the member was replaced.
-            let what = match answer.refusal.starts_with(OTHER_MEMBER) {
-                true => "ignored streaming request; ID mismatch",
-                false => "refused a connection from a peer",
-            };
-            tracing::warn!(peer, refusal = answer.refusal, "{what}");
-        }
-        answer
-    }
-
-    /// The member list for a caller outside the cluster. It comes from the log, not from the applied state: the entry that
-    /// adds a member may be committed only when that member runs, and it asks for the list before it starts.
-    fn roster(&self) -> Welcome {
-        let metrics = self.context.raft.metrics();
-        let membership = metrics.borrow_watched().membership_config.clone();
-        let members = published_members(membership.membership(), &self.context.reader);
-        Welcome {
-            roster: Some(Roster {
-                cluster_id: self.shared.me.cluster_id,
-                format: self.shared.agreement.in_use().number(),
-                members: members
-                    .iter()
-                    .map(|member| member.encode_to_vec().into())
-                    .collect(),
-            }),
-            ..welcome(None)
-        }
-    }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use keystead_state::Reader;
 use keystead_storage::blocking::{Worker, wait_for};
-use keystead_storage::data_dir::InstallMarker;
+use keystead_storage::data_dir::{Incarnation, InstallMarker};
 use keystead_storage::flusher::FlusherThread;
 use keystead_storage::halt::halt;
 use keystead_storage::wal::Wal;
@@ -26,14 +26,15 @@ use crate::config::Config;
 use crate::disks::Disks;
 use crate::flushing::purge;
 use crate::leading::failover::Failover;
-use crate::leading::heartbeats;
 use crate::leading::leadership::{self, Leadership};
 use crate::leading::placement::LeaderPlacement;
 use crate::leading::slow_disk::DiskComparison;
 use crate::leading::step_down::StepDown;
+use crate::leading::{heartbeats, incarnation};
 use crate::log_storage::LogStorage;
 use crate::member_state::MemberState;
-use crate::peers::{self, Peers, send_pings};
+use crate::membership::Members;
+use crate::peers::{self, Peers, clone_check, send_pings};
 use crate::proposing::proposer::Proposer;
 use crate::proposing::queue::ProposalQueue;
 use crate::raft_handle::Raft;
@@ -85,6 +86,7 @@ pub(crate) struct Core {
 pub(crate) struct Running {
     pub(crate) raft: Raft,
     pub(crate) peers: Peers,
+    pub(crate) members: Arc<Members>,
     pub(crate) stop: oneshot::Sender<Stop>,
     pub(crate) ends: Worker,
 }
@@ -116,7 +118,7 @@ pub(crate) async fn start(core: Core) -> Result<Running, StartError> {
 }
 
 /// The result of the start.
-type Started = Result<(Raft, Peers), StartError>;
+type Started = Result<(Raft, Peers, Arc<Members>), StartError>;
 
 async fn running(
     started: oneshot::Receiver<Started>,
@@ -124,10 +126,11 @@ async fn running(
     ends: Worker,
 ) -> Result<Running, StartError> {
     let error = match wait_for(started).await {
-        Ok(Ok((raft, peers))) => {
+        Ok(Ok((raft, peers, members))) => {
             return Ok(Running {
                 raft,
                 peers,
+                members,
                 stop,
                 ends,
             });
@@ -160,13 +163,21 @@ impl Core {
             leading_sender,
         ));
         let led = tokio::select! {
-            led = lead(&raft, &self.config, &self.member_state, leading.clone()) => led,
+            led = lead(&raft, &self.config, &peers, leading.clone()) => led,
             () = lacks_space(&self.wal, self.config.flush_interval) => Err(StartError::NoSpace),
         };
         if let Err(error) = led {
             return drop(started.send(Err(error)));
         }
+        let members = Members::new(
+            raft.clone(),
+            self.reader.clone(),
+            peers.clone(),
+            &self.config,
+        );
+        let members = Arc::new(members);
         let serving = ServerContext {
+            members: members.clone(),
             raft: raft.clone(),
             log: log.clone(),
             queue: self.queue.clone(),
@@ -179,6 +190,14 @@ impl Core {
         };
         let serving = serving::all(peers.clone(), serving, self.listeners);
         let serving = spawn(serving);
+        spawn(clone_check::run(peers.clone()));
+        spawn(members.clone().remove_departed());
+        spawn(incarnation::establish(
+            raft.clone(),
+            peers.clone(),
+            leading.clone(),
+            self.config.election_timeout,
+        ));
         spawn(self.rounds.run(ReadContext {
             raft: raft.clone(),
             log,
@@ -223,7 +242,7 @@ impl Core {
             self.config.unflushed_limit_bytes,
         );
         let proposer = spawn(proposer.run());
-        if started.send(Ok((raft.clone(), peers))).is_err() {
+        if started.send(Ok((raft.clone(), peers, members))).is_err() {
             return;
         }
         let how = tokio::select! {
@@ -270,15 +289,22 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
     })
 }
 
-/// Initializes a new cluster with its founders. If this member is the only voter, waits until it leads.
+/// Initializes a new cluster with its founders. If this member is the only voter, waits until it leads and its
+/// incarnation has an id.
 async fn lead(
     raft: &Raft,
     config: &Config,
-    member_state: &MemberState,
+    peers: &Peers,
     mut leading: watch::Receiver<Leadership>,
 ) -> Result<(), StartError> {
+    let member_state = &peers.shared.member_state;
     let initialized = raft.is_initialized().await.map_err(failed)?;
     if !initialized && !config.founders.is_empty() {
+        let (origin, id) = (Incarnation::EMPTY, 0);
+        member_state
+            .incarnation
+            .set(Incarnation { origin, id })
+            .await;
         let founders = config.founders.iter();
         let voters: BTreeMap<_, _> = founders
             .map(|member| (member.id, MemberInfo::of(member)))
@@ -296,9 +322,11 @@ async fn lead(
         raft.trigger().elect(false).await.map_err(failed)?;
     }
     tokio::select! {
-        led = leading.wait_for(|leading| leading.term().is_some()) => led.map(|_| ()).map_err(failed),
-        reason = ended(raft) => Err(StartError::Core(reason)),
+        led = leading.wait_for(|leading| leading.term().is_some()) => led.map(|_| ()).map_err(failed)?,
+        reason = ended(raft) => return Err(StartError::Core(reason)),
     }
+    incarnation::propose(raft, peers).await;
+    Ok(())
 }
 
 /// Returns if the log still lacks disk space after the flusher had time to remove the ballast.

@@ -1,18 +1,22 @@
-//! `--force-new-cluster`: continues with one member and its data after the others are lost for good.
+//! A forced recovery: continues with one member and its data after the others are lost for good. `keystead recover`
+//! (`recovery.rs`) and `--force-new-cluster` share it.
 //!
 //! Before anything reads the log, it gets one more entry, whose membership contains only this member. All earlier entries
-//! are kept, committed or not, because they may have been acknowledged to a client. The other members do not have this
-//! entry and would continue as the old cluster, so they must never be started again.
+//! are kept, committed or not, because they may have been acknowledged to a client. The member begins a new incarnation, so
+//! the others, which lack that entry, can never take part in its cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::Bytes;
 use keystead_storage::blocking::wait_for;
+use keystead_storage::data_dir::{DataDirError, Incarnation, Marker};
 use keystead_storage::position_after;
 use keystead_storage::wal::{self, Done, EntryId, Recovered, Wal, WalError};
 use tokio::sync::oneshot;
 
+use crate::config::Config;
+use crate::member_state::incarnation::random_id;
 use crate::types::encoding::{self, AppliedState, DecodeError};
 use crate::types::member_info::MemberInfo;
 use crate::types::type_config::{Membership, Payload, Vote};
@@ -20,23 +24,26 @@ use crate::types::type_config::{Membership, Payload, Vote};
 /// Bytes of the log that are in memory at once.
 const READ_BYTES: usize = 4 << 20;
 
-/// Why no new cluster was forced. Nothing was changed.
+/// Why the recovery failed. It is safe to repeat.
 #[derive(Debug, thiserror::Error)]
 pub enum ForceError {
     /// The member was removed from its cluster.
     #[error(
-        "--force-new-cluster: member {0:016x} was removed from its cluster; start from a snapshot of another member"
+        "forced recovery: member {0:016x} was removed from its cluster; start from a snapshot of another member"
     )]
     NoMember(u64),
     /// The log contains an entry that this release cannot read.
-    #[error("--force-new-cluster: the log holds {0}")]
+    #[error("forced recovery: the log holds {0}")]
     Decode(String),
     /// The log failed.
-    #[error("--force-new-cluster: the log failed: {0}")]
+    #[error("forced recovery: the log failed: {0}")]
     Log(#[from] WalError),
     /// The new entry could not be written.
-    #[error("--force-new-cluster: could not write to the log: {0}")]
+    #[error("forced recovery: could not write to the log: {0}")]
     Write(#[from] io::Error),
+    /// The recovery could not be recorded in the data directory.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
 }
 
 impl From<DecodeError> for ForceError {
@@ -45,14 +52,32 @@ impl From<DecodeError> for ForceError {
     }
 }
 
-/// Removes all members but `member_id`, unless it is the only one already. Does nothing in a new directory.
+/// Makes the member a cluster of its own, and records that in its data directory.
 pub(crate) async fn force(
+    config: &Config,
+    wal: &Wal,
+    recovered: &mut Recovered,
+    applied_state: Option<&AppliedState>,
+) -> Result<(), ForceError> {
+    let dir = &config.data_dir;
+    if wal.last().is_some() || applied_state.is_some() {
+        remove_others(wal, recovered, applied_state, config.identity.member_id).await?;
+        let (origin, id) = (random_id(), random_id());
+        Incarnation { origin, id }.write(dir)?;
+    }
+    Marker::Diverged.clear(dir)?;
+    Ok(Marker::Forced.set(dir)?)
+}
+
+/// Removes all members but `member_id`, unless it is the only one already.
+async fn remove_others(
     wal: &Wal,
     recovered: &mut Recovered,
     applied_state: Option<&AppliedState>,
     member_id: u64,
 ) -> Result<(), ForceError> {
-    let (Some(last), Some(membership)) = (wal.last(), in_force(wal, applied_state)?) else {
+    let last = wal.last().or_else(|| wal.purged());
+    let (Some(last), Some(membership)) = (last, in_force(wal, applied_state)?) else {
         return Ok(());
     };
     let me = membership.get_node(&member_id).cloned();
@@ -86,7 +111,7 @@ pub(crate) async fn force(
 }
 
 /// The latest membership: the last one in the log, or else the one in the store.
-fn in_force(
+pub(super) fn in_force(
     wal: &Wal,
     applied_state: Option<&AppliedState>,
 ) -> Result<Option<Membership>, ForceError> {

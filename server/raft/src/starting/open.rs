@@ -11,7 +11,7 @@ use keystead_state::{Reader, State};
 use keystead_storage::blocking::{simulated, wait_for};
 use keystead_storage::data_dir::Ballast;
 use keystead_storage::data_dir::InstallMarker;
-use keystead_storage::data_dir::{DataDir, DataDirError};
+use keystead_storage::data_dir::{DataDir, DataDirError, Marker};
 use keystead_storage::wal::{self, EntryId, Files, Recovered, Wal};
 use keystead_storage::{Position, position_after};
 use tokio::sync::oneshot;
@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use crate::checks::initial::CheckError;
 use crate::config::Config;
 use crate::log_storage;
+use crate::peers::histories::DIVERGED_ADVICE;
 use crate::starting::force_new_cluster::{self, ForceError};
 use crate::types::encoding::{AppliedState, DecodeError};
 use crate::types::type_config::LogId;
@@ -49,6 +50,12 @@ pub enum StartError {
     /// The stored data failed the comparison with the other members.
     #[error(transparent)]
     Check(#[from] CheckError),
+    /// The member has served another history than the cluster that lists it.
+    #[error(
+        "this member has another history than the cluster that lists it, and was stopped for that reason. {}",
+        DIVERGED_ADVICE
+    )]
+    Diverged,
     /// A new cluster could not be forced.
     #[error(transparent)]
     Force(#[from] ForceError),
@@ -158,9 +165,16 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
         install_marker.forget();
     }
     check_match(&wal, opened.position, applied_state.as_ref()).map_err(StartError::Mismatch)?;
-    if config.force_new_cluster {
-        let member_id = config.identity.member_id;
-        force_new_cluster::force(&wal, &mut recovered, applied_state.as_ref(), member_id).await?;
+    if config.force_new_cluster
+        && Marker::Forced.is_set(&config.data_dir)?
+        && !failpoint!(ForceAgain)
+    {
+        tracing::warn!(
+            "--force-new-cluster has no effect, because it acts only once on a data directory: remove it, and use \
+             `keystead recover` if the quorum is lost again"
+        );
+    } else if config.force_new_cluster {
+        force_new_cluster::force(config, &wal, &mut recovered, applied_state.as_ref()).await?;
     }
     let store = opened.store;
     let (state, reader) = State::open(store.clone(), opened.writer, config.limits)?;

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use keystead_proto::internal;
 use keystead_state::{Format, NewerFormat};
+use keystead_storage::data_dir::Incarnation;
 use prost::Message;
 
 use crate::types::member_info::MemberInfo;
@@ -58,7 +59,22 @@ pub(crate) fn command(records: Vec<internal::Record>, origins: Vec<internal::Ori
         version: format.unwrap_or_default().number(),
         records,
         origins,
+        ..internal::Entry::default()
     };
+    encode_command(&entry)
+}
+
+/// Encodes the log entry in which a leader announces the cluster's incarnation. It has no records.
+pub(crate) fn incarnation(incarnation: Incarnation) -> Bytes {
+    encode_command(&internal::Entry {
+        version: Format::FIRST.number(),
+        incarnation_origin: incarnation.origin,
+        incarnation_id: incarnation.id,
+        ..internal::Entry::default()
+    })
+}
+
+fn encode_command(entry: &internal::Entry) -> Bytes {
     let mut bytes = BytesMut::with_capacity(1 + entry.encoded_len());
     bytes.put_u8(COMMAND);
     entry

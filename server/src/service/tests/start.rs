@@ -46,7 +46,7 @@ async fn a_data_directory_in_use_is_refused_with_a_clear_error() {
 async fn the_initial_cluster_flags_matter_only_for_a_new_directory() {
     let dir = tempfile::tempdir().expect("a directory");
     let joining = || Config {
-        joins: true,
+        cluster_state: crate::config::ClusterState::Existing,
         ..config(&dir)
     };
     let refused = start(joining()).err().expect("there is no cluster to join");

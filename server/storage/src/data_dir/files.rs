@@ -1,11 +1,11 @@
 //! Operations on files and directories that are durable, or that may be repeated.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
-use keystead_platform::{overwrite_in_place, sync_dir};
+use keystead_platform::{overwrite_in_place, sync_all, sync_dir};
 use rustix::fs::{FlockOperation, flock};
 
 use super::error::DataDirError;
@@ -47,6 +47,21 @@ fn make_level_by_level(path: &Path) -> io::Result<bool> {
     // Another process may create it at the same time, which a recursive builder accepts.
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     sync_dir(parent).map(|()| true)
+}
+
+/// Writes the file `name` in `folder` atomically and durably: the synced file `draft` is renamed.
+pub(super) fn replace(folder: &Path, draft: &str, name: &str, text: &str) -> io::Result<()> {
+    let draft = folder.join(draft);
+    let mut file = OpenOptions::new()
+        .create(true)
+        .truncate(true)
+        .write(true)
+        .mode(0o600)
+        .open(&draft)?;
+    file.write_all(text.as_bytes())?;
+    sync_all(&file)?;
+    fs::rename(draft, folder.join(name))?;
+    sync_dir(folder)
 }
 
 /// Whether there is a file, a directory or a link of this name. An error is not taken for absence.

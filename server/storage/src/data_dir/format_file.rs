@@ -1,13 +1,10 @@
 //! The file `FORMAT`: the version of the stored data, and the member that owns them.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
-
-use keystead_platform::{sync_all, sync_dir};
+use std::{fs, io};
 
 use super::error::DataDirError;
+use super::files;
 use super::identity::Identity;
 use super::names::{DRAFT, FORMAT};
 
@@ -60,22 +57,11 @@ fn parse(dir: &Path, text: &str) -> Result<Identity, DataDirError> {
 
 /// Writes the file in `folder` atomically: a synced draft is renamed.
 pub(super) fn write(folder: &Path, identity: Identity) -> io::Result<()> {
-    let draft = folder.join(DRAFT);
-    let mut file = OpenOptions::new()
-        .create(true)
-        .truncate(true)
-        .write(true)
-        .mode(0o600)
-        .open(&draft)?;
     let Identity {
         cluster_id,
         member_id,
     } = identity;
-    write!(
-        file,
-        "{MAGIC}\nversion {VERSION}\ncluster {cluster_id:016x}\nmember {member_id:016x}\n"
-    )?;
-    sync_all(&file)?;
-    fs::rename(draft, folder.join(FORMAT))?;
-    sync_dir(folder)
+    let text =
+        format!("{MAGIC}\nversion {VERSION}\ncluster {cluster_id:016x}\nmember {member_id:016x}\n");
+    files::replace(folder, DRAFT, FORMAT, &text)
 }

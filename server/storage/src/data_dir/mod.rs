@@ -5,11 +5,13 @@
 //! <dir>/member/     0700
 //!   LOCK            locked by the running member (flock)
 //!   FORMAT          which format, which cluster and which member; written once
+//!   INCARNATION     which life of that cluster; see `incarnation`
 //!   BALLAST         reserved disk space; see `ballast`
 //!   INSTALLING      marker for the installation of a snapshot; see `install_marker`
 //!   RESTORING/      the store while it is restored; see `restored`
 //!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
+//!   FORCED, DIVERGED, REMOVED    see `marker`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
 //! ```
@@ -22,11 +24,14 @@ mod etcd_files;
 mod files;
 mod format_file;
 mod identity;
+mod incarnation;
 mod install_marker;
 mod layout;
+mod marker;
 mod migration;
 mod names;
 mod restored;
+mod set_aside;
 #[cfg(test)]
 mod tests;
 
@@ -37,11 +42,14 @@ pub use ballast::Ballast;
 pub use error::DataDirError;
 pub use files::make;
 pub use identity::Identity;
+pub use incarnation::Incarnation;
 pub use install_marker::InstallMarker;
+pub use marker::Marker;
 pub use restored::RestoredDir;
+pub use set_aside::{has_set_aside, set_aside};
 
 use layout::Layout;
-use names::{MEMBER, STORE, WAL};
+use names::{DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, WAL};
 
 /// An open data directory. It is locked until this value is dropped.
 #[derive(Debug)]
@@ -102,6 +110,10 @@ impl DataDir {
             return Err(DataDirError::InUse(path.to_owned()));
         }
         if layout == Layout::Empty {
+            for name in [INCARNATION, FORCED, DIVERGED, REMOVED] {
+                files::remove(&folder.join(name))
+                    .map_err(fail("remove a file of an earlier member"))?;
+            }
             format_file::write(&folder, identity).map_err(fail("write FORMAT"))?;
         }
         let data_dir = Self { folder, _lock };

@@ -10,5 +10,12 @@ pub(super) const RESTORING: &str = "RESTORING";
 pub(super) const RESTORED: &str = "RESTORED";
 pub(super) const CONVERTING: &str = "CONVERTING";
 pub(super) const MIGRATING: &str = "MIGRATING";
+pub(super) const INCARNATION: &str = "INCARNATION";
+pub(super) const INCARNATION_DRAFT: &str = "INCARNATION.draft";
+pub(super) const FORCED: &str = "FORCED";
+pub(super) const DIVERGED: &str = "DIVERGED";
+pub(super) const REMOVED: &str = "REMOVED";
+/// How the names of the directories with the data of removed members begin.
+pub(super) const SET_ASIDE: &str = "removed-";
 pub(super) const WAL: &str = "wal";
 pub(super) const STORE: &str = "store";

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! begin    LOCK, RESTORING/          the caller builds the store in RESTORING
-//! finish   INSTALLING, FORMAT        the first start then begins the log after the store's position
+//! finish   INCARNATION
+//!          INSTALLING, FORMAT        the first start then begins the log after the store's position
 //!          RESTORED                  and refuses a log from before the restore
 //!          RESTORING/ -> store/      one rename completes the directory
 //! ```
@@ -20,10 +21,12 @@ use keystead_platform::sync_dir;
 use super::error::DataDirError;
 use super::files::{self, exists, make, remove};
 use super::identity::Identity;
+use super::incarnation::Incarnation;
 use super::install_marker::InstallMarker;
 use super::layout::Layout;
 use super::names::{
-    CONVERTING, DRAFT, FORMAT, INSTALLING, LOCK, MEMBER, RESTORED, RESTORING, STORE, WAL,
+    CONVERTING, DRAFT, FORMAT, INCARNATION, INCARNATION_DRAFT, INSTALLING, LOCK, MEMBER, RESTORED,
+    RESTORING, STORE, WAL,
 };
 use super::{etcd_files, format_file};
 
@@ -112,7 +115,8 @@ impl RestoredDir {
     ///
     /// # Errors
     /// [`DataDirError::Io`]. The directory is then complete, or a new restore may replace it.
-    pub fn finish(mut self, position: u64) -> Result<(), DataDirError> {
+    pub fn finish(mut self, position: u64, incarnation: Incarnation) -> Result<(), DataDirError> {
+        incarnation.write(&self.path)?;
         let (member, path) = (self.member(), self.path.clone());
         let fail = DataDirError::io(&path, "complete the restore");
         let complete = || {
@@ -137,7 +141,16 @@ impl RestoredDir {
 
     /// Removes what a restore has written. `RESTORING` goes last, because it keeps members from starting on the rest.
     fn discard(&self) -> io::Result<()> {
-        let names = [FORMAT, DRAFT, INSTALLING, RESTORED, STORE, RESTORING];
+        let names = [
+            FORMAT,
+            DRAFT,
+            INCARNATION,
+            INCARNATION_DRAFT,
+            INSTALLING,
+            RESTORED,
+            STORE,
+            RESTORING,
+        ];
         names
             .iter()
             .try_for_each(|name| remove(&self.member().join(name)))
@@ -205,7 +218,8 @@ fn refuse_data(path: &Path) -> Result<(), DataDirError> {
     for name in names {
         match name.as_str() {
             LOCK | RESTORING | "lost+found" => {}
-            FORMAT | DRAFT | INSTALLING | RESTORED if interrupted => {}
+            FORMAT | DRAFT | INCARNATION | INCARNATION_DRAFT | INSTALLING | RESTORED
+                if interrupted => {}
             _ => return not_empty(format!("{MEMBER}/{name}")),
         }
     }

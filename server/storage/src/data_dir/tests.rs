@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::format_file::MAGIC;
 use super::migration::STEPS;
-use super::{DataDir, DataDirError, Identity, InstallMarker, RestoredDir, files};
+use super::{DataDir, DataDirError, Identity, Incarnation, InstallMarker, RestoredDir, files};
 
 const ME: Identity = Identity {
     cluster_id: 0xc1,
@@ -226,7 +226,7 @@ fn a_restore_replaces_one_that_was_killed() {
     let tmp = directory("member/RESTORING/half member/FORMAT");
     let again = RestoredDir::begin(tmp.path(), ME).unwrap();
     fs::write(again.store().join("whole"), "").unwrap();
-    again.finish(9).unwrap();
+    again.finish(9, Incarnation::restored(5)).unwrap();
     assert_eq!(
         listing(&start(tmp.path(), None).unwrap().store()),
         ["whole"]
@@ -238,7 +238,10 @@ fn a_restore_replaces_one_that_was_killed() {
 fn a_restored_member_refuses_the_log_of_its_predecessor() {
     let tmp = directory(&format!("old/{SEGMENT}"));
     let (data, old) = (tmp.path().join("data"), tmp.path().join("old"));
-    RestoredDir::begin(&data, ME).unwrap().finish(2).unwrap();
+    RestoredDir::begin(&data, ME)
+        .unwrap()
+        .finish(2, Incarnation::restored(5))
+        .unwrap();
     let refused = start(&data, Some(&old)).unwrap_err();
     assert!(matches!(refused, DataDirError::OldLog { .. }), "{refused}");
     fs::remove_file(old.join(SEGMENT)).unwrap();
@@ -295,10 +298,11 @@ fn a_conversion_that_was_killed_is_repeated_while_the_database_exists() {
         );
         let converting = RestoredDir::convert(tmp.path(), ME).unwrap();
         fs::write(converting.store().join("whole"), "").unwrap();
-        converting.finish(3).unwrap();
+        converting.finish(3, Incarnation::restored(5)).unwrap();
         start(tmp.path(), Some(&tmp.path().join("log"))).unwrap();
         let expected = [
             "member/FORMAT",
+            "member/INCARNATION",
             "member/INSTALLING",
             "member/LOCK",
             "member/store/whole",

@@ -1,0 +1,214 @@
+//! Compares this member's history with that of every member that it meets, before any Raft message.
+//!
+//! Raft takes two entries with the same term and index for the same entry. That holds only within one life of a cluster, its
+//! [`Incarnation`]. Members exchange theirs in each handshake and ping, and `history_rules.rs` decides what follows.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_mvcc::Read as _;
+use keystead_proto::peer::{Claim, Relation};
+use keystead_state::Reader;
+use keystead_storage::data_dir::{Incarnation, Marker};
+use keystead_storage::halt::halt;
+use parking_lot::Mutex;
+
+use super::history_rules::{self as rules, Cause};
+use crate::callbacks::Observer;
+use crate::config::Config;
+use crate::log_storage::{self, LogReader};
+use crate::member_state::MemberState;
+
+/// What this member knows about its own history and that of the others.
+pub(crate) struct Histories {
+    me: u64,
+    data_dir: PathBuf,
+    election_timeout: Duration,
+    /// Whether the member joins its cluster again by itself after a removal.
+    rejoins: bool,
+    reader: Reader,
+    log: LogReader,
+    member_state: Arc<MemberState>,
+    observer: Arc<dyn Observer>,
+    /// The members whose release knows incarnations, by their last handshake.
+    upgraded: Mutex<BTreeSet<u64>>,
+}
+
+/// Another member has another history, so no message may pass between the two.
+#[must_use]
+pub(crate) struct Conflict {
+    peer: u64,
+    had_leader: bool,
+    cause: Option<Cause>,
+}
+
+impl Conflict {
+    /// The reason for refusing the connection, for the logs of both members.
+    pub(crate) const REFUSAL: &str = "history mismatch: the two members have data of different incarnations of the cluster, \
+        because one of them was emptied, restored or recovered without the other";
+}
+
+impl Histories {
+    pub(super) fn new(
+        config: &Config,
+        member_state: Arc<MemberState>,
+        observer: Arc<dyn Observer>,
+        reader: Reader,
+        log: LogReader,
+    ) -> Self {
+        Self {
+            me: config.identity.member_id,
+            data_dir: config.data_dir.clone(),
+            election_timeout: config.election_timeout,
+            rejoins: config.permanent_peer_urls.is_some(),
+            reader,
+            log,
+            member_state,
+            observer,
+            upgraded: Mutex::default(),
+        }
+    }
+
+    /// This member's incarnation. A provisional one is void once the member has published its client URLs, which only an
+    /// earlier release does in that state.
+    pub(crate) fn own(&self) -> Incarnation {
+        let own = self.member_state.incarnation.get();
+        match own.is_provisional() && self.relation(self.me) == Relation::Started {
+            true => Incarnation::default(),
+            false => own,
+        }
+    }
+
+    /// Whether all other `members` have met this one with a release that knows incarnations.
+    pub(crate) fn are_upgraded(&self, members: &[u64]) -> bool {
+        let upgraded = self.upgraded.lock();
+        members
+            .iter()
+            .all(|id| *id == self.me || upgraded.contains(id))
+    }
+
+    /// What this member tells `peer`.
+    pub(crate) fn claim(&self, peer: u64) -> Claim {
+        let Incarnation { origin, id } = self.own();
+        Claim {
+            origin,
+            id,
+            has_leader: self.member_state.has_leader(self.election_timeout),
+            relation: self.relation(peer).into(),
+        }
+    }
+
+    fn relation(&self, id: u64) -> Relation {
+        // A removal moves the id from the members to the removed ids, so they are read in that order.
+        let member = self.reader.members().into_iter().find(|it| it.id == id);
+        match member {
+            Some(member) if !member.client_urls.is_empty() => Relation::Started,
+            Some(_) => Relation::Listed,
+            None if self.reader.was_removed(id) => Relation::Removed,
+            None if !self.member_state.addresses.of(id).is_empty() => Relation::Listed,
+            None if self.member_state.is_lone_voter() => Relation::Stranger,
+            None => Relation::Unknown,
+        }
+    }
+
+    /// Compares the histories with `peer`, a member of this cluster id, and adopts its incarnation if this member has none
+    /// yet. A peer of an earlier release has no claim.
+    ///
+    /// # Errors
+    /// The histories differ. Pass the error to [`resolve`](Self::resolve).
+    pub(crate) async fn meet(&self, peer: u64, theirs: Option<Claim>) -> Result<(), Conflict> {
+        let own = &self.member_state.incarnation;
+        match theirs {
+            Some(_) => self.upgraded.lock().insert(peer),
+            None => self.upgraded.lock().remove(&peer),
+        };
+        // Such a peer may follow a leader that never chooses an id.
+        let lacks_incarnations = theirs.is_none_or(|it| it.origin == 0 && it.has_leader);
+        let theirs = theirs.unwrap_or_default();
+        let can_adopt = theirs.id != 0 && rules::lists(theirs);
+        // An initial member that has only bootstrapped can take any data, also those of a restored cluster.
+        let is_blank =
+            own.get().origin == Incarnation::EMPTY && log_storage::synced(self.log.wal()) <= 1;
+        if can_adopt && is_blank && theirs.relation() == Relation::Listed {
+            own.set(rules::incarnation(theirs)).await;
+        }
+        let mine = self.claim(peer);
+        if rules::conflict(mine, theirs) && !failpoint!(AcceptOtherHistory) {
+            return Err(Conflict {
+                peer,
+                had_leader: mine.has_leader,
+                cause: rules::cause_to_stop(mine, theirs),
+            });
+        }
+        if can_adopt {
+            own.set(rules::incarnation(theirs)).await;
+        } else if lacks_incarnations {
+            own.set(Incarnation::default()).await;
+        }
+        Ok(())
+    }
+
+    /// The conflict with a `peer` of another cluster id, if one of the two lists the other with its right member id.
+    pub(crate) fn meet_other_cluster(&self, peer: u64, theirs: Claim) -> Conflict {
+        let (mine, has_keys) = (self.claim(peer), self.reader.store().current() > 1);
+        Conflict {
+            peer,
+            had_leader: mine.has_leader,
+            cause: rules::cause_to_stop_across_clusters(mine, theirs, has_keys),
+        }
+    }
+
+    /// Counts the conflict, and stops this member if it must give way.
+    pub(crate) fn resolve(&self, conflict: Conflict) {
+        self.member_state.metrics.history_conflicts.add(1);
+        let Some(cause) = conflict.cause else { return };
+        let (me, peer) = (self.me, conflict.peer);
+        let reason = format!(
+            "member {me:x} has another history than member {peer:x}: {}",
+            cause.text()
+        );
+        // Without an id, the member has not served a client.
+        if self.rejoins && self.own().is_provisional() {
+            tracing::error!(reason, "this member must join its cluster again");
+            return self.observer.removed();
+        }
+        // After a restart, it would serve its clients again until it meets that member.
+        if conflict.had_leader
+            && let Err(error) = Marker::Diverged.set(&self.data_dir)
+        {
+            tracing::warn!(%error, "could not record that this member must not serve again");
+        }
+        halt(&format!(
+            "{reason}. Its data are unchanged. {DIVERGED_ADVICE}"
+        ));
+    }
+}
+
+/// How an operator ends a conflict of histories.
+pub(crate) const DIVERGED_ADVICE: &str = "To keep the other members' data, move this member's data directory away and \
+    replace the member with `keystead cert member --replace`, or with `keystead member remove` and `keystead member add`. To \
+    keep this member's data instead, stop all other members and run `keystead recover` here";
+
+impl Cause {
+    fn text(self) -> &'static str {
+        match self {
+            Self::Emptied => {
+                "it had already joined that cluster, lost its data directory, and was bootstrapped again"
+            }
+            Self::OlderCopy => {
+                "it runs on an older copy of its data, from the time when it was the only voter"
+            }
+            Self::OtherIncarnation => {
+                "that member's cluster has a leader, and one of the two was emptied, restored or recovered without the other"
+            }
+            Self::RestoredAlone => {
+                "it was restored as a cluster of one, and the others as a cluster that includes it"
+            }
+            Self::SecondCluster => {
+                "it was bootstrapped with an --initial-cluster that lists that member, which already has another cluster"
+            }
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! The start mode `auto`: a member without data finds out whether to bootstrap a cluster or to join one.
+//!
+//! In each round it asks all members that it knows of, and the leader among them admits it (`membership/automatic.rs`). It
+//! bootstraps only if every initial member responds and none has a cluster. In all other cases it waits. It writes nothing
+//! until it has decided.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use keystead_proto::etcdserverpb::Member;
+use keystead_storage::data_dir::Identity;
+use tokio::time::{Instant, sleep};
+
+use crate::config::PeerTls;
+use crate::member_state::incarnation::random_id;
+use crate::peers::DIAL_TIMEOUT;
+use crate::peers::member_list::{Roster, ask_each};
+use crate::serving::PeerListener;
+use crate::serving::lobby::Lobby;
+
+/// The pause between two rounds.
+const ROUND_PAUSE: Duration = Duration::from_millis(250);
+/// The members of a cluster dial a missing member at least four times a second while they have a leader, and about once a
+/// second without one.
+const QUIET_PERIOD: Duration = Duration::from_millis(1500);
+/// What a bootstrap in another start mode can afford to wait for a cluster that has a leader.
+const SHORT_QUIET_PERIOD: Duration = Duration::from_millis(600);
+
+/// A member without data.
+pub struct Newcomer<'a> {
+    /// The id of the cluster that the initial members would bootstrap.
+    pub cluster_id: u64,
+    /// The initial members, with the ids that they would have.
+    pub initial_members: &'a [Member],
+    /// The member's sorted peer URLs. It need not be an initial member.
+    pub peer_urls: &'a [String],
+    /// Its peer ports.
+    pub listeners: &'a [PeerListener],
+    /// Its certificates for other members.
+    pub tls: Option<&'a PeerTls>,
+}
+
+/// How a member without data starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// As an initial member of a new cluster.
+    Bootstrap(Identity),
+    /// As a member that an existing cluster lists and will send its data.
+    Join(Identity),
+}
+
+impl Newcomer<'_> {
+    /// Returns once the member can start. `waiting` gets the reason for each further round.
+    ///
+    /// # Errors
+    /// The peer ports cannot be served.
+    pub async fn find_cluster(&self, waiting: &dyn Fn(&str)) -> io::Result<Start> {
+        let lobby = Lobby::open(self.listeners, self.tls, self.cluster_id).await?;
+        let opened = Instant::now();
+        let mut learned = BTreeSet::new();
+        loop {
+            let candidate = Member {
+                id: random_id(),
+                peer_urls: self.peer_urls.to_vec(),
+                ..Member::default()
+            };
+            let listed = self
+                .initial_members
+                .iter()
+                .flat_map(|it| it.peer_urls.clone());
+            let mut urls = Vec::from_iter(BTreeSet::from_iter(listed.chain(learned)));
+            urls.retain(|url| !self.peer_urls.contains(url));
+            let rosters = ask_each(&urls, self.tls, Some(&candidate), DIAL_TIMEOUT).await;
+            // The leader need not be an initial member.
+            let members = rosters.iter().flatten().flat_map(|it| &it.members);
+            learned = members.flat_map(|it| it.peer_urls.clone()).collect();
+            let quiet_for = lobby
+                .former_cluster()
+                .map_or(opened, |call| call.at)
+                .elapsed();
+            match self.decide(&Vec::from_iter(urls.into_iter().zip(rosters))) {
+                Ok(Start::Bootstrap(_)) if quiet_for < QUIET_PERIOD => {
+                    waiting(match lobby.former_cluster() {
+                        Some(_) => {
+                            "a member that is not in --initial-cluster still has the cluster's data, but no quorum"
+                        }
+                        None => "listening for members of an existing cluster",
+                    })
+                }
+                Ok(start) => {
+                    lobby.close().await;
+                    return Ok(start);
+                }
+                Err(reason) => waiting(&reason),
+            }
+            sleep(ROUND_PAUSE).await;
+        }
+    }
+
+    /// Listens briefly for a cluster in which this member has run before. Returns the id that it had there.
+    ///
+    /// # Errors
+    /// The peer ports cannot be served.
+    pub async fn former_id(&self) -> io::Result<Option<u64>> {
+        let lobby = Lobby::open(self.listeners, self.tls, self.cluster_id).await?;
+        sleep(SHORT_QUIET_PERIOD).await;
+        let call = lobby.former_cluster();
+        lobby.close().await;
+        Ok(call.map(|it| it.former_id))
+    }
+
+    /// Decides from the response at each peer URL. The error is the reason to wait.
+    fn decide(&self, responses: &[(String, Result<Roster, String>)]) -> Result<Start, String> {
+        let rosters = Vec::from_iter(
+            responses
+                .iter()
+                .filter_map(|(url, it)| Some((url, it.as_ref().ok()?))),
+        );
+        for (_, roster) in &rosters {
+            if let Some(admission) = roster.admission.clone() {
+                let (cluster_id, member_id) = (roster.cluster_id, admission?);
+                return Ok(Start::Join(Identity {
+                    cluster_id,
+                    member_id,
+                }));
+            }
+        }
+        if let Some((url, _)) = rosters.iter().find(|(_, it)| it.has_leader) {
+            return Err(format!(
+                "the member at {url} has a cluster, whose leader has not responded yet"
+            ));
+        }
+        let me = self
+            .initial_members
+            .iter()
+            .find(|it| it.peer_urls == self.peer_urls);
+        let expects_me = |roster: &Roster| {
+            let is_me =
+                |it: &Member| Some(it.id) == me.map(|me| me.id) && it.client_urls.is_empty();
+            roster.cluster_id == self.cluster_id && roster.members.iter().any(is_me)
+        };
+        if let Some((url, _)) = rosters
+            .iter()
+            .find(|(_, it)| it.has_data() && !expects_me(it))
+        {
+            return Err(format!(
+                "the member at {url} has a cluster without a leader. If most of its members have lost their data, run \
+                 `keystead recover` on one that has not"
+            ));
+        }
+        let me = me.ok_or(
+            "no cluster exists yet, and only the members in --initial-cluster bootstrap one",
+        )?;
+        if let Some((url, _)) = rosters
+            .iter()
+            .find(|(_, it)| it.cluster_id != self.cluster_id)
+        {
+            return Err(format!(
+                "the member at {url} has another --initial-cluster or --initial-cluster-token"
+            ));
+        }
+        for member in self.initial_members.iter().filter(|it| it.id != me.id) {
+            let mut own = responses
+                .iter()
+                .filter(|(url, _)| member.peer_urls.contains(url));
+            if own.clone().all(|(_, it)| it.is_err())
+                && let Some((url, Err(error))) = own.next()
+                && !failpoint!(BootstrapWithoutPeers)
+            {
+                return Err(format!(
+                    "the member at {url} may have a cluster, and cannot be reached: {error}"
+                ));
+            }
+        }
+        let (cluster_id, member_id) = (self.cluster_id, me.id);
+        Ok(match rosters.iter().any(|(_, it)| it.has_data()) {
+            true => Start::Join(Identity {
+                cluster_id,
+                member_id,
+            }),
+            false => Start::Bootstrap(Identity {
+                cluster_id,
+                member_id,
+            }),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLUSTER: u64 = 0xc1;
+
+    fn url(id: u64) -> String {
+        format!("http://m{id}:2380")
+    }
+
+    /// Members 1 to 3, of which those in `started` have published their client URLs.
+    fn members(started: &[u64]) -> Vec<Member> {
+        let member = |id| Member {
+            id,
+            peer_urls: vec![url(id)],
+            client_urls: Vec::from_iter(started.contains(&id).then(|| url(id))),
+            ..Member::default()
+        };
+        (1..=3).map(member).collect()
+    }
+
+    fn empty() -> Roster {
+        Roster {
+            cluster_id: CLUSTER,
+            ..Roster::default()
+        }
+    }
+
+    /// The decision of member `me`, after members 2 and 3 have responded.
+    fn decide(me: u64, second: Option<Roster>, third: Option<Roster>) -> Result<Start, String> {
+        let newcomer = Newcomer {
+            cluster_id: CLUSTER,
+            initial_members: &members(&[]),
+            peer_urls: &[url(me)],
+            listeners: &[],
+            tls: None,
+        };
+        let response = |id, roster: Option<Roster>| (url(id), roster.ok_or("refused".to_owned()));
+        newcomer.decide(&[response(2, second), response(3, third)])
+    }
+
+    fn id(member_id: u64) -> Identity {
+        Identity {
+            cluster_id: CLUSTER,
+            member_id,
+        }
+    }
+
+    #[test]
+    fn a_member_bootstraps_only_if_all_initial_members_are_known_to_be_empty() {
+        assert_eq!(
+            decide(1, Some(empty()), Some(empty())),
+            Ok(Start::Bootstrap(id(1)))
+        );
+        let ran = Roster {
+            members: members(&[1, 2, 3]),
+            last: (2, 9),
+            ..empty()
+        };
+        for (me, third, reason) in [
+            (1, None, "cannot be reached: refused"),
+            (1, Some(ran.clone()), "`keystead recover`"),
+            (
+                1,
+                Some(Roster {
+                    has_leader: true,
+                    ..ran
+                }),
+                "leader has not responded",
+            ),
+            (
+                1,
+                Some(Roster {
+                    cluster_id: 7,
+                    ..empty()
+                }),
+                "another --initial-cluster",
+            ),
+            (4, Some(empty()), "no cluster exists yet"),
+        ] {
+            let waits = decide(me, Some(empty()), third).unwrap_err();
+            assert!(waits.contains(reason), "{waits}");
+        }
+    }
+
+    #[test]
+    fn a_member_joins_when_the_leader_admits_it_or_restored_members_expect_it() {
+        let leader = |admission| {
+            Some(Roster {
+                admission: Some(admission),
+                has_leader: true,
+                ..empty()
+            })
+        };
+        assert_eq!(decide(4, None, leader(Ok(77))), Ok(Start::Join(id(77))));
+        assert_eq!(
+            decide(1, None, leader(Err("later".into()))),
+            Err("later".into())
+        );
+        let restored = Roster {
+            members: members(&[]),
+            last: (0, 1),
+            ..empty()
+        };
+        assert_eq!(
+            decide(1, Some(empty()), Some(restored)),
+            Ok(Start::Join(id(1)))
+        );
+    }
+}
