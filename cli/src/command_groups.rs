@@ -13,7 +13,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Discover services",          "register resolve services maintenance dns template"),
     ("Monitor and troubleshoot",   "status top history undo ui"),
     ("Operate the cluster",        "member endpoint move-leader alarm compaction defrag hashkv downgrade check"),
-    ("Back up and migrate data",   "backup snapshot standby make-mirror"),
+    ("Back up and migrate data",   "backup snapshot recover standby make-mirror"),
     ("Manage users",               "auth user role"),
     ("About this program",         "version completion manual help"),
 ];

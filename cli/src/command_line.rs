@@ -37,6 +37,7 @@ use crate::commands::member::MemberCommand;
 use crate::commands::move_leader::MoveLeader;
 use crate::commands::once::Once;
 use crate::commands::put::Put;
+use crate::commands::recover::Recover;
 use crate::commands::register::RegisterCommand;
 use crate::commands::resolve::ResolveCommand;
 use crate::commands::role::Role;
@@ -113,6 +114,7 @@ enum Command {
     Backup(Backup),
     #[command(subcommand)]
     Standby(Standby),
+    Recover(Recover),
     MakeMirror(MakeMirror),
     Defrag(Defrag),
     Hashkv(Hashkv),
@@ -168,6 +170,11 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
     match command {
         Command::Version => return print(version::of(program).as_bytes()),
         Command::Completion(completion) => return print(&completion.script(definition(program))),
+        Command::Recover(recover) => {
+            return recover
+                .run()
+                .map_or_else(|failure| failure.report(&[]), |()| ExitCode::SUCCESS);
+        }
         Command::Manual(manual) => {
             let described =
                 help::with_short_help(definition(program).disable_help_subcommand(true));
@@ -262,6 +269,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         | Command::Defrag(_)
         | Command::Hashkv(_)
         | Command::Manual(_)
+        | Command::Recover(_)
         | Command::Version
         | Command::Completion(_) => Ok(()),
     }

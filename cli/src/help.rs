@@ -194,7 +194,7 @@ mod tests {
             ("member ls", "'list'"),
             ("lease grnt 5", "'grant'"),
             ("--hex member lits", "'list'"),
-            ("re", "'register', 'resolve'\n"),
+            ("re", "'register', 'resolve', 'recover'\n"),
             ("frobnicate", ""),
             ("lock --tyr x", "'--try'"),
             ("get k --limti 3", "'--limit'"),

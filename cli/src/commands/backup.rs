@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use chrono::Utc;
 use clap::{Args, Subcommand};
 use keystead_backup::{
     self as backup, ChainId, Error, Identities, Options, Problem, Recipient, Recipients, Scratch,
@@ -13,7 +14,7 @@ use keystead_server::{Config, snapshot};
 
 use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
-use crate::commands::snapshot::{NewMember, restore_member};
+use crate::commands::snapshot::NewMember;
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
 use crate::moment::{self, Moment};
@@ -172,13 +173,22 @@ impl Restore {
             anstream::eprintln!("Saved {keys} keys at revision {revision} to {file}");
             return Ok(());
         }
-        let (bump_revision, config) = (self.member.bump()?, self.member.config(program)?);
-        let is_fixed = self.revision.is_some() || self.time.is_some_and(|it| !it.is_relative);
-        if has_peers(&config) && !is_fixed {
-            return Err(CommandError::arguments(
-                "all members need the same state: give each the same --revision or absolute --time, or restore each \
-                 from one --snapshot-file",
-            ));
+        let bump_revision = self.member.bump()?;
+        let Some(config) = self.member.config(program)? else {
+            return Ok(());
+        };
+        if has_peers(&config)
+            && self.revision.is_none()
+            && !self.time.is_some_and(|it| it.is_universal)
+        {
+            let example = self
+                .time
+                .map_or_else(Utc::now, |it| it.time)
+                .format("%FT%TZ");
+            return Err(CommandError::arguments(format!(
+                "all members need the same state: give each the same --revision, or the same --time with its date and \
+                 time zone, such as {example}, or restore each from one --snapshot-file"
+            )));
         }
         let checked = snapshot::check_member(&config);
         checked.map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
@@ -197,7 +207,7 @@ impl Restore {
             keep_leases: self.member.keep_leases,
             parent: restored.timeline,
         };
-        restore_member(program, config, what).await
+        self.member.restore(program, config, what).await
     }
 }
 

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use keystead_server::config::DEFAULT_PEER_URL;
+use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
 use keystead_server::snapshot::{Progress, RestoreError, Restored};
-use keystead_server::{Config, offline, snapshot};
+use keystead_server::{BootstrapError, Config, offline, snapshot};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
@@ -18,7 +18,7 @@ use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::answer::Answer;
 use crate::progress_bar::{bytes_bar, with_bar};
-use crate::serve::url;
+use crate::serve::{read_config_file, url};
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
 /// the first one.
@@ -72,6 +72,16 @@ pub struct Restore {
 /// The member that a restore creates.
 #[derive(Args)]
 pub struct NewMember {
+    /// The member's configuration file, from which its name, directories and cluster are taken
+    #[arg(
+        long,
+        value_name = "FILE",
+        conflicts_with_all = ["name", "data_dir", "wal_dir", "initial_cluster", "initial_cluster_token", "initial_advertise_peer_urls"]
+    )]
+    config_file: Option<String>,
+    /// Do nothing if the data directory has been used, as an init container must
+    #[arg(long)]
+    skip_if_exists: bool,
     /// The member's name
     #[arg(long, value_name = "NAME", default_value_t = Config::default().name)]
     name: String,
@@ -180,8 +190,8 @@ fn snapshot_file(name: &str) -> Result<PathBuf> {
         return Ok(path);
     };
     let message = format!(
-        "{} is the data directory of a Keystead member, which holds no snapshot file: start the member, with \
-         --force-new-cluster if its cluster is lost, and run `keystead snapshot save`",
+        "{} is the data directory of a Keystead member, which holds no snapshot file: start the member, after \
+         `keystead recover` if its cluster is lost, and run `keystead snapshot save`",
         dir.display()
     );
     Err(CommandError::new(Exit::Error, message))
@@ -208,27 +218,11 @@ impl Restore {
             keep_leases: self.member.keep_leases,
             parent: None,
         };
-        restore_member(program, self.member.config(program)?, what).await
+        match self.member.config(program)? {
+            Some(config) => self.member.restore(program, config, what).await,
+            None => Ok(()),
+        }
     }
-}
-
-/// Restores a member with a progress bar, and says how to start it.
-pub async fn restore_member(program: &str, config: Config, what: snapshot::Restore) -> Result<()> {
-    let server = match program {
-        "keystead" => "keystead serve",
-        _ => "etcd",
-    };
-    let (name, dir) = (config.name.clone(), config.data_dir.display().to_string());
-    let restored = match program {
-        "etcdutl" => with_bar(move |progress| restore_as_etcdutl(&config, &what, progress)).await?,
-        _ => with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?,
-    };
-    anstream::eprintln!(
-        "Restored {} keys at revision {} to {dir}. Start the member with `{server} --name {name} --data-dir {dir}`",
-        restored.keys,
-        restored.revision
-    );
-    Ok(())
 }
 
 /// Restores, with etcdutl's log lines, and with its words before the cause of a refusal.
@@ -259,8 +253,77 @@ impl NewMember {
         Ok(self.bump_revision)
     }
 
-    /// The member as `keystead serve` would start it in a new cluster.
-    pub fn config(&self, program: &str) -> Result<Config> {
+    /// Restores the member with a progress bar, and says how to start it.
+    pub async fn restore(
+        &self,
+        program: &str,
+        config: Config,
+        what: snapshot::Restore,
+    ) -> Result<()> {
+        let server = match program {
+            "keystead" => "keystead serve",
+            _ => "etcd",
+        };
+        let dir = config.data_dir.display().to_string();
+        let flags = match &self.config_file {
+            Some(file) => format!("--config-file {file}"),
+            None => format!("--name {} --data-dir {dir}", config.name),
+        };
+        let members = snapshot::initial_members(&config).map_or(Vec::new(), |(_, members)| members);
+        let restored = match program {
+            "etcdutl" => {
+                with_bar(move |progress| restore_as_etcdutl(&config, &what, progress)).await?
+            }
+            _ => with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?,
+        };
+        let Restored { keys, revision } = restored;
+        anstream::eprintln!(
+            "Restored {keys} keys at revision {revision} to {dir}. Start the member with `{server} {flags}`"
+        );
+        if self.config_file.is_some() {
+            let mut names = Vec::from_iter(members.into_iter().map(|member| member.name));
+            names.sort();
+            anstream::eprintln!(
+                "The restored cluster has these members, and each needs the same state: {}",
+                names.join(", ")
+            );
+        }
+        Ok(())
+    }
+
+    /// The member as `keystead serve` would start it in a new cluster. `None` if it needs no restore.
+    pub fn config(&self, program: &str) -> Result<Option<Config>> {
+        let failed = |message| CommandError::new(Exit::Error, message);
+        let config = match &self.config_file {
+            Some(file) => read_config_file(file).map_err(failed)?,
+            None => self.config_from_flags(program)?,
+        };
+        if config.discovery.is_some() {
+            return Err(failed(
+                "a restore needs initial-cluster in place of discovery".to_owned(),
+            ));
+        }
+        let is_unlisted = || {
+            let planned = snapshot::initial_members(&config);
+            matches!(
+                planned,
+                Err(RestoreError::Bootstrap(BootstrapError::LocalNameMissing(_)))
+            )
+        };
+        let skipped = if config.cluster_state == ClusterState::Auto && is_unlisted() {
+            "this member is not in initial-cluster, and gets its data from the restored members"
+        } else if self.skip_if_exists
+            && snapshot::was_used(&config.data_dir).map_err(|it| failed(it.to_string()))?
+        {
+            "the data directory has been used"
+        } else {
+            return Ok(Some(config));
+        };
+        anstream::eprintln!("Nothing was restored: {skipped}");
+        Ok(None)
+    }
+
+    fn config_from_flags(&self, program: &str) -> Result<Config> {
         let urls = url::list(&self.initial_advertise_peer_urls);
         let urls = urls.map_err(|message| CommandError::new(Exit::Error, message))?;
         // The default directory is that of the server which is called in the same way.

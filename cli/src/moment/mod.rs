@@ -16,8 +16,8 @@ const FORMS: &str =
 pub struct Moment {
     /// The time.
     pub time: DateTime<Utc>,
-    /// Whether the text is relative to the current time, so that parsing it later gives a different result.
-    pub is_relative: bool,
+    /// Whether the same text means this time on every host and every day.
+    pub is_universal: bool,
 }
 
 /// Parses a time with or without a date and a zone, a Unix time, or a duration before now. The defaults are today and the local zone.
@@ -25,7 +25,11 @@ pub struct Moment {
 /// # Errors
 /// The text has none of these forms, or its date, its zone or daylight saving time makes it ambiguous.
 pub fn parse(text: &str) -> Result<Moment, String> {
-    parse_at(text, &Local::now())
+    let (time, is_universal) = (
+        parse_at(text, &Local::now())?,
+        parse_universal(text).is_some(),
+    );
+    Ok(Moment { time, is_universal })
 }
 
 /// Like [`parse`], but only for a text that means the same time on every host and every day.
@@ -33,20 +37,19 @@ pub fn parse_universal(text: &str) -> Option<DateTime<Utc>> {
     // Whatever the text leaves out differs between these two.
     let here = DateTime::UNIX_EPOCH;
     let there = (here + TimeDelta::days(800)).with_timezone(&FixedOffset::east_opt(60)?);
-    let time = parse_at(text, &here).ok()?.time;
-    (parse_at(text, &there).ok()?.time == time).then_some(time)
+    let time = parse_at(text, &here).ok()?;
+    (parse_at(text, &there).ok()? == time).then_some(time)
 }
 
-fn parse_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Moment, String> {
+fn parse_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<DateTime<Utc>, String> {
     let is_wrapping = |letter: char| letter.is_whitespace() || "\"'[]".contains(letter);
     let text = text.trim_matches(is_wrapping).to_lowercase();
-    let (time, is_relative) = match (text.strip_suffix("ago"), unix_time(&text)) {
-        _ if text == "now" => (now.to_utc(), true),
-        (Some(age), _) => (before(now, age).ok_or(FORMS)?, true),
-        (None, Some(time)) => (time, false),
-        (None, None) => (Fields::read(&text)?.time(now)?, false),
-    };
-    Ok(Moment { time, is_relative })
+    match (text.strip_suffix("ago"), unix_time(&text)) {
+        _ if text == "now" => Ok(now.to_utc()),
+        (Some(age), _) => Ok(before(now, age).ok_or(FORMS)?),
+        (None, Some(time)) => Ok(time),
+        (None, None) => Fields::read(&text)?.time(now),
+    }
 }
 
 fn before<Zone: TimeZone>(now: &DateTime<Zone>, age: &str) -> Option<DateTime<Utc>> {
@@ -128,7 +131,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_time_with_a_zone_means_the_same_everywhere((time, text) in spelled(), now in instant()) {
-            prop_assert_eq!(parse_at(&text, &now).map(|it| it.time), Ok(time.to_utc()));
+            prop_assert_eq!(parse_at(&text, &now), Ok(time.to_utc()));
         }
 
         #[test]
@@ -165,9 +168,8 @@ mod tests {
             ("1 day 2 hours ago", "2026-01-01 11:04:05 UTC"),
             ("5 seconds ago", "2026-01-02 13:04:00 UTC"),
         ] {
-            let moment = parse_at(text, &now).expect(text);
-            assert_eq!(moment.time.to_string(), meant, "{text}");
-            assert_eq!(moment.is_relative, text.ends_with("ago"));
+            let time = parse_at(text, &now).expect(text);
+            assert_eq!(time.to_string(), meant, "{text}");
         }
     }
 
@@ -201,11 +203,11 @@ mod tests {
             "1798313585.0",
             "1798313585000",
         ] {
-            let moment = parse_at(text, &now).expect(text);
-            assert_eq!(moment.time.to_string(), "2026-12-26 19:33:05 UTC", "{text}");
+            let time = parse_at(text, &now).expect(text);
+            assert_eq!(time.to_string(), "2026-12-26 19:33:05 UTC", "{text}");
         }
         let yesterday = parse_at("yesterday 12am", &now).expect("a time");
-        assert_eq!(yesterday.time.to_string(), "2026-12-31 18:30:00 UTC");
+        assert_eq!(yesterday.to_string(), "2026-12-31 18:30:00 UTC");
     }
 
     #[test]

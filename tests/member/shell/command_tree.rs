@@ -57,7 +57,7 @@ const COMMANDS: &[(Prints, &str)] = &[
     (Failure, "move-leader LEARNER"), (EtcdctlJson, "member remove LEARNER"),
     (EtcdctlText, "snapshot save saved"), (EtcdctlJson, "snapshot status saved"), (EtcdctlJson, "hashkv saved"),
     (Nothing, "snapshot restore saved --data-dir restored"), (Log, "backup run another"), (Json, "backup list backup"),
-    (Json, "backup verify backup"), (Nothing, "backup restore backup --data-dir replayed"),
+    (Json, "backup verify backup"), (Nothing, "backup restore backup --data-dir replayed"), (Failure, "recover --data-dir replayed"),
     (Json, "init cluster 127.0.0.1:1"), (Json, "cert list cluster"), (Json, "cert renew cluster"),
     (Json, "cert rotate-ca cluster prepare"), (Failure, "cert admin cluster"), (Failure, "cert revoke none ann"),
     (Failure, "cert user none ann"), (Failure, "cert member none 127.0.0.1"),

@@ -1,0 +1,69 @@
+//! `recover`: lets a stopped member continue alone after its cluster has lost the quorum for good.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use keystead_server::{Config, offline};
+
+use crate::command_error::{CommandError, Exit, Result};
+use crate::serve::read_config_file;
+use crate::terminal::report;
+
+/// Makes a stopped member a cluster of its own after a permanent quorum loss
+#[derive(Args)]
+#[command(after_help = "Example: keystead recover --config-file m1/keystead.yaml --yes")]
+pub struct Recover {
+    /// The member's configuration file
+    #[arg(long, value_name = "FILE", required_unless_present = "data_dir", conflicts_with_all = ["data_dir", "wal_dir"])]
+    config_file: Option<String>,
+    /// The member's data directory. Without certificates from a configuration file, members with TLS count as down
+    #[arg(long, value_name = "DIRECTORY")]
+    data_dir: Option<PathBuf>,
+    /// The directory of the member's log, if it has a separate one
+    #[arg(long, value_name = "DIRECTORY")]
+    wal_dir: Option<PathBuf>,
+    /// Recover the member. Without this, the command only shows what would be discarded
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Recover {
+    /// Blocks, so it must not run on a runtime.
+    pub fn run(self) -> Result<()> {
+        let failed = |message: String| CommandError::new(Exit::Error, message);
+        let config = match &self.config_file {
+            Some(path) => read_config_file(path).map_err(failed)?,
+            None => Config {
+                data_dir: self.data_dir.unwrap_or_default(),
+                wal_dir: self.wal_dir,
+                ..Config::default()
+            },
+        };
+        let recovery =
+            offline::prepare_recovery(&config).map_err(|error| failed(error.to_string()))?;
+        report("The recovery keeps every write that this member has, and discards:");
+        for (member, is_running) in &recovery.dropped {
+            let (id, name, urls) = (member.id, &member.name, member.peer_urls.join(","));
+            let loss = match is_running {
+                true => "it is running, and has no newer writes",
+                false => "it cannot be reached; writes that only it has are lost",
+            };
+            report(&format!("  member {id:x} ({name}, {urls}): {loss}"));
+        }
+        if recovery.dropped.is_empty() {
+            report("  the history of the other cluster that lists this member");
+        }
+        if !self.yes {
+            return Err(failed(
+                "nothing was changed; run the command again with --yes to recover".to_owned(),
+            ));
+        }
+        recovery
+            .commit()
+            .map_err(|error| failed(error.to_string()))?;
+        report(
+            "Recovered. Start this member as usual, then add new members with empty data directories.",
+        );
+        Ok(())
+    }
+}
