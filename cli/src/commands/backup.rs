@@ -100,7 +100,7 @@ pub struct Restore {
     /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, '10m ago', or the output of `date`
     #[arg(long, value_name = "TIME", value_parser = moment::parse)]
     time: Option<Moment>,
-    /// Use only this backup chain. Required if a restored cluster has reused a revision number
+    /// Use only this backup chain. Required if the cluster lost its data, or has reused a revision number after a restore
     #[arg(long, value_name = "ID")]
     chain: Option<ChainId>,
     /// Write a snapshot file instead of a data directory. Keystead and etcd can be restored from it
@@ -222,13 +222,6 @@ async fn replay(place: &Place, request: backup::Request) -> Result<backup::Resto
         let (other, end) = (span.chain, span.last);
         anstream::eprintln!(
             "Warning: chain {other} goes further, to {end}. If the cluster has lost its data since, restore with --chain {other}"
-        );
-    }
-    if let Some(span) = restored.unrelated.filter(|it| Some(*it) != restored.higher) {
-        let (other, end) = (span.chain, span.last);
-        anstream::eprintln!(
-            "Warning: chain {other} has a different history, up to {end}. If that is the cluster that you want, restore with \
-             --chain {other}"
         );
     }
     if let Target::Time(wanted) = target

@@ -137,6 +137,6 @@ async fn keep_apart(kind: Kind) {
     // Without the first recorder, the second cluster may be the first one's replacement.
     first.stop().await;
     place.recording(&clusters[1], &[]).await.stop().await;
-    let restored = place.restore_file(&[]).expect("restored");
-    assert_says(&restored, "has a different history");
+    let refused = place.restore_file(&[]).expect_err("either may be wanted");
+    assert_says(&refused, "the backup has several histories");
 }

@@ -108,8 +108,15 @@ async fn a_source_that_is_restored_twice_gets_two_chains() {
     source.wipe();
     source.restart().await;
     second.recording(&source, &[]).await.stop().await;
-    let empty = second.restore_file(&[]).expect("restored");
-    assert_says(&empty, "goes further, to revision 3");
+    let refused = second.restore_file(&[]).expect_err("the source is empty");
+    for (span, revision) in [(1, 3), (2, 1)] {
+        let chain = second.list()["spans"][span]["chain"].clone();
+        let chain = chain.as_str().expect("an id");
+        let choice = format!("--chain {chain}  ends with revision {revision}");
+        assert_says(&refused, &choice);
+        let restored = second.restore_file(&["--chain", chain]).expect("restored");
+        assert_says(&restored, &format!("keys at revision {revision}"));
+    }
 }
 
 #[tokio::test]

@@ -50,10 +50,8 @@ pub struct Restored {
     pub timeline: Option<Timeline>,
     /// Whether the chain has no later revision, so that a running backup agent may still add to this one.
     pub is_last: bool,
-    /// If the newest state was wanted, the last span with a higher revision. The source may have lost its data since.
+    /// If the newest state was wanted, the last span with a higher revision, as after a point-in-time recovery.
     pub higher: Option<Span>,
-    /// If the newest state was wanted, the last span of a history that it does not continue.
-    pub unrelated: Option<Span>,
     /// What is missing or damaged in the chain, as far as the restore has seen. None of it was needed for the keys.
     pub problems: Vec<Problem>,
 }
@@ -88,12 +86,6 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     };
     let spans = Listing::of(others).spans;
     let higher = spans.iter().rfind(|it| it.last.revision > saved.revision);
-    let is_unrelated = |span: &&Span| {
-        let differs = |it: &Chain| it.label.history != choice.chain.label.history;
-        others
-            .iter()
-            .any(|it| it.folder.chain == span.chain && differs(it))
-    };
     Ok(Restored {
         revision: saved.revision,
         keys: saved.keys,
@@ -102,7 +94,6 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
         is_last: saved.revision >= choice.span.last.revision,
         timeline: choice.chain.label.timeline.clone(),
         higher: higher.copied(),
-        unrelated: spans.iter().rfind(is_unrelated).copied(),
         problems,
     })
 }

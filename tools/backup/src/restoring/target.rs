@@ -10,7 +10,7 @@ use crate::time::Time;
 /// The state to restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Target {
-    /// The last one of the chain that began last.
+    /// The last one of the chain that began last. Refused if an earlier chain has another history.
     #[default]
     Newest,
     /// The last one with this revision, which includes later changes of leases and users.
@@ -54,6 +54,9 @@ impl Target {
             all.extend(chain.runs().into_iter().filter_map(choice));
         }
         let spans = Vec::from_iter(all.iter().map(|choice| choice.span));
+        if self == Target::Newest {
+            self.refuse_replaced_source(&all)?;
+        }
         let newest = chains.last();
         let newest = newest.and_then(|chain| Some((chain.folder, chain.runs().pop()?.from)));
         all.retain(|Choice { chain, run, span }| match self {
@@ -66,6 +69,28 @@ impl Target {
         let goes_on = |span: &Span| matches!(self, Target::Revision(it) if span.last.revision > it);
         let best = all.into_iter().max_by_key(|it| goes_on(&it.span));
         best.ok_or_else(|| self.unavailable(self.alternatives(chains, &spans)))
+    }
+
+    /// After the source has lost its data, the newest state is empty or nearly so, and is rarely the wanted one.
+    fn refuse_replaced_source(self, choices: &[Choice]) -> Result<(), Error> {
+        // The last span of each history, newest first.
+        let mut ends: Vec<&Choice> = Vec::new();
+        for choice in choices.iter().rev() {
+            let history = choice.chain.label.history;
+            if ends.iter().all(|it| it.chain.label.history != history) {
+                ends.push(choice);
+            }
+        }
+        if ends.len() < 2 {
+            return Ok(());
+        }
+        let line =
+            |it: &&Choice| format!("  --chain {}  ends with {}", it.span.chain, it.span.last);
+        Err(self.unavailable(format!(
+            "the backup has several histories, because the cluster lost its data or was replaced. Choose one (the \
+             newest is first):\n{}",
+            Vec::from_iter(ends.iter().map(line)).join("\n")
+        )))
     }
 
     fn refuse_two_histories(self, choices: &[Choice]) -> Result<(), Error> {
