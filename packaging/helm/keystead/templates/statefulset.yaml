@@ -1,0 +1,139 @@
+{{- $name := include "keystead.name" . }}
+{{- $labels := include "keystead.labels" (list . "member") }}
+{{- $replicas := int .Values.replicas }}
+{{- if not (has $replicas (list 1 3 5)) }}
+{{- fail "replicas must be 1, 3 or 5" }}
+{{- end }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- if le (mul $replicas 2) $running }}
+{{- fail (printf "scaling from %d to %d members would lose the quorum; restore a backup into a new release instead" $running $replicas) }}
+{{- end }}
+{{- if and .Values.restore.url (gt $replicas 3) }}
+{{- fail "restore into 1 or 3 replicas, unset restore.url, and then scale up" }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- $labels | nindent 4 }}
+spec:
+  replicas: {{ $replicas }}
+  serviceName: {{ $name }}-members
+  # No member is ready without a quorum, so ordered starts would wait forever.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- $labels | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $labels | nindent 8 }}
+    spec:
+      {{- include "keystead.pod" . | nindent 6 }}
+      affinity:
+        podAntiAffinity:
+          {{- $term := dict "topologyKey" .Values.antiAffinity.topologyKey "labelSelector" (dict "matchLabels" (fromYaml $labels)) }}
+          {{- if .Values.antiAffinity.required }}
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
+          {{- end }}
+      {{- if .Values.restore.url }}
+      initContainers:
+        - name: restore
+          {{- include "keystead.container" . | nindent 10 }}
+          args:
+            - backup
+            - restore
+            - {{ quote .Values.restore.url }}
+            - --skip-if-exists
+            {{- include "keystead.memberFlags" . | nindent 12 }}
+            {{- range .Values.restore.args }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            {{- range .Values.restore.env }}
+            - {{ toJson . }}
+            {{- end }}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/keystead }
+            - { name: tmp, mountPath: /tmp }
+            {{- range .Values.restore.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      {{- end }}
+      containers:
+        - name: member
+          {{- include "keystead.container" . | nindent 10 }}
+          args:
+            - serve
+            {{- include "keystead.memberFlags" . | nindent 12 }}
+            - --initial-cluster-state=auto
+            - --advertise-client-urls=https://$(POD_NAME).{{ include "keystead.domain" . }}:2379
+            - --listen-client-urls=https://0.0.0.0:2379
+            - --listen-peer-urls=https://0.0.0.0:2380
+            # The kubelet has no client certificate.
+            - --listen-metrics-urls=http://0.0.0.0:2381
+            - --cert-file=/etc/keystead/server/tls.crt
+            - --key-file=/etc/keystead/server/tls.key
+            - --trusted-ca-file=/etc/keystead/server/ca.crt
+            - --client-cert-auth
+            - --require-auth
+            - --peer-cert-file=/etc/keystead/peer/tls.crt
+            - --peer-key-file=/etc/keystead/peer/tls.key
+            - --peer-trusted-ca-file=/etc/keystead/peer/ca.crt
+            - --peer-client-cert-auth
+            # DNS lags behind the address of a new pod. The peer CA signs for members only.
+            - --peer-skip-client-san-verification
+            - --auto-compaction-retention=1h
+            # A browser has no client certificate; `keystead ui` serves the web UI.
+            - --enable-ui=false
+            {{- range .Values.args }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # For `kubectl exec`, also while no pod is ready. The peer key in this pod already grants full access.
+            - { name: KEYSTEAD_PROFILE, value: /etc/keystead/admin }
+            - { name: ETCDCTL_ENDPOINTS, value: "https://localhost:2379" }
+          ports:
+            - { name: client, containerPort: 2379 }
+            - { name: peer, containerPort: 2380 }
+            - { name: metrics, containerPort: 2381 }
+          livenessProbe:
+            httpGet: { path: /livez, port: metrics }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 3
+            timeoutSeconds: 3
+          # The Service still sends new connections to a pod for a moment after its deletion.
+          lifecycle:
+            preStop: { sleep: { seconds: 3 } }
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/keystead }
+            - { name: server, mountPath: /etc/keystead/server }
+            - { name: peer, mountPath: /etc/keystead/peer }
+            - { name: admin, mountPath: /etc/keystead/admin }
+      volumes:
+        - { name: server, secret: { secretName: {{ $name }}-server } }
+        - { name: peer, secret: { secretName: {{ $name }}-peer } }
+        {{- include "keystead.adminVolume" . | nindent 8 }}
+        {{- if .Values.restore.url }}
+        - { name: tmp, emptyDir: {} }
+        {{- range .Values.restore.volumes }}
+        - {{ toJson . }}
+        {{- end }}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: {{ .Values.storage.size }} }
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
