@@ -34,9 +34,9 @@ def demonstrate(stage: Stage, client: keystead.Client, drain_secs: int) -> None:
         return next((entry.failure for entry in failing if names[entry.endpoint.address] == "Python"), None)
 
     print("1. Python and Java register themselves. `keystead register` does it for a plain web server.")
-    python = stage.start("python", [sys.executable, f"{HERE}/service.py", f"{ports['Python']}"])
+    python = stage.start("python", [sys.executable, f"{HERE}/service.py", "127.0.0.1", f"{ports['Python']}"])
     class_path = f"{HERE}/target/classes:{(HERE / 'target/classpath').read_text()}"
-    java = stage.start("java", ["java", "-cp", class_path, "Service", f"{ports['Java']}", f"{drain_secs}"])
+    java = stage.start("java", ["java", "-cp", class_path, "Service", "127.0.0.1", f"{ports['Java']}", f"{drain_secs}"])
     plain = f"127.0.0.1:{ports['plain']}"
     stage.start(
         "plain",

@@ -1,4 +1,4 @@
-"""service.py PORT: a web service that is registered while a function of its own says that it is healthy."""
+"""service.py HOST PORT: a web service that is registered while a function of its own says that it is healthy."""
 
 import signal
 import sys
@@ -26,12 +26,12 @@ class Greeter(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-port = int(sys.argv[1])
+host, port = sys.argv[1], int(sys.argv[2])
 # The check does the work of a request, so it hangs when they do.
 check = keystead.Check(greeting, interval="500ms", timeout="1s")
 with (
-    ThreadingHTTPServer(("127.0.0.1", port), Greeter) as server,
+    ThreadingHTTPServer((host, port), Greeter) as server,
     keystead.Client(from_env=True) as client,
-    client.register("services/greeter", f"127.0.0.1:{port}", check=check),
+    client.register("services/greeter", f"{host}:{port}", check=check),
 ):
     server.serve_forever()

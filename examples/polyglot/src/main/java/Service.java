@@ -7,13 +7,14 @@ import java.net.InetSocketAddress;
 import java.time.Duration;
 import java.util.List;
 
-/** Service PORT DRAIN_SECONDS: a web service that is registered while its URL answers, and drains before it stops. */
+/** Service HOST PORT DRAIN_SECONDS: a web service that is registered while its URL answers, and drains before it stops. */
 public class Service {
     public static void main(String[] arguments) throws IOException {
-        var port = Integer.parseInt(arguments[0]);
-        var drain = Duration.ofSeconds(Long.parseLong(arguments[1]));
+        var host = arguments[0];
+        var port = Integer.parseInt(arguments[1]);
+        var drain = Duration.ofSeconds(Long.parseLong(arguments[2]));
 
-        var server = HttpServer.create(new InetSocketAddress("127.0.0.1", port), 0);
+        var server = HttpServer.create(new InetSocketAddress(host, port), 0);
         server.createContext("/", exchange -> {
             try (exchange) {
                 var body = "Hello from Java\n".getBytes();
@@ -23,7 +24,7 @@ public class Service {
         });
         server.start();
 
-        var address = "127.0.0.1:" + port;
+        var address = host + ":" + port;
         var client = new Client(List.of(), options -> options.setFromEnv(true));
         var registration = client.register("services/greeter", new Endpoint(address), Check.url("http://" + address + "/"));
 
