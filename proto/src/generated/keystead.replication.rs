@@ -85,6 +85,22 @@ pub struct StatusResponse {
     /// Whether this member knows that both its cluster and another one are primaries.
     #[prost(bool, tag = "11")]
     pub two_primaries: bool,
+    /// For a HandOver that follows at once. Earlier releases have none.
+    #[prost(message, optional, tag = "12")]
+    pub ticket: ::core::option::Option<Ticket>,
+}
+/// Shows that a request was made moments ago, and that no other promotion has reached the source since.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ticket {
+    /// A random number of the process that issued it. No other process accepts it.
+    #[prost(fixed64, tag = "1")]
+    pub process: u64,
+    /// When it was issued, by the monotonic clock of that process.
+    #[prost(uint64, tag = "2")]
+    pub issued_ms: u64,
+    /// The id of the last promotion that the source knew; 0 if there was none.
+    #[prost(fixed64, tag = "3")]
+    pub successor: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DemoteRequest {}
@@ -144,6 +160,9 @@ pub struct ResumeResponse {
 pub struct HandOverRequest {
     #[prost(message, optional, tag = "1")]
     pub promotion: ::core::option::Option<super::internal::Promotion>,
+    /// If present, the request has an effect only while the ticket is valid.
+    #[prost(message, optional, tag = "2")]
+    pub ticket: ::core::option::Option<Ticket>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HandOverResponse {
@@ -152,6 +171,9 @@ pub struct HandOverResponse {
     pub position: u64,
     #[prost(int64, tag = "2")]
     pub revision: i64,
+    /// The ticket was not valid, and nothing was changed.
+    #[prost(bool, tag = "3")]
+    pub expired: bool,
 }
 /// Generated client implementations.
 pub mod replication_client {

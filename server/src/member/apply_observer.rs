@@ -68,6 +68,7 @@ impl ApplyObserver {
         let Some(state) = reader.as_ref().map(Reader::role_state) else {
             return;
         };
+        self.headers.set_primary(state.role == Role::Primary);
         if state.cluster_id != 0 {
             self.headers.set_cluster_id(state.cluster_id);
         }

@@ -1,7 +1,7 @@
 //! Fills all response headers. No other file writes a cluster id, a member id or a term into a
 //! message.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use keystead_proto::etcdserverpb::ResponseHeader;
 
@@ -10,6 +10,7 @@ pub struct Headers {
     cluster_id: AtomicU64,
     member_id: u64,
     raft_term: AtomicU64,
+    is_primary: AtomicBool,
 }
 
 impl Headers {
@@ -18,6 +19,7 @@ impl Headers {
             cluster_id: AtomicU64::new(cluster_id),
             member_id,
             raft_term: AtomicU64::new(0),
+            is_primary: AtomicBool::new(true),
         }
     }
 
@@ -36,13 +38,22 @@ impl Headers {
         self.raft_term.store(term, Ordering::Relaxed);
     }
 
+    /// Only the headers of a primary have a term. Clients such as Patroni remember the highest term of a cluster id, so a
+    /// standby's own term could make them reject all responses of its source.
+    pub fn set_primary(&self, is_primary: bool) {
+        self.is_primary.store(is_primary, Ordering::Relaxed);
+    }
+
     /// Creates a header with `revision`.
     pub fn at(&self, revision: i64) -> ResponseHeader {
         ResponseHeader {
             cluster_id: self.cluster_id.load(Ordering::Relaxed),
             member_id: self.member_id,
             revision,
-            raft_term: self.raft_term.load(Ordering::Relaxed),
+            raft_term: match self.is_primary.load(Ordering::Relaxed) {
+                true => self.raft_term.load(Ordering::Relaxed),
+                false => 0,
+            },
         }
     }
 

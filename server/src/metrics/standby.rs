@@ -23,8 +23,18 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
         "1 while this member detects split brain: its cluster and another with the same history both accept writes.",
         f64::from(u8::from(standing.two_primaries)),
     );
-    if member.config.replicator.is_none() || current == Role::Primary {
-        return;
+    let has_problem = f64::from(u8::from(standing.problem.is_some()));
+    match (current, member.config.replicator.is_some()) {
+        (Role::Primary, true) => {
+            families.gauge(
+                "keystead_standby_source_unconfirmed",
+                "1 while this primary cannot confirm that the cluster in its --standby-of serves no clients.",
+                has_problem,
+            );
+            return;
+        }
+        (Role::Primary | Role::Demoted, false) => return,
+        _ => {}
     }
     let report = standing.report;
     families.gauges(
@@ -40,7 +50,7 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     );
     families.gauge(
         "keystead_standby_stalled",
-        "1 while a known problem blocks replication to the standby. `keystead standby status` shows the reason.",
-        f64::from(u8::from(standing.problem.is_some())),
+        "1 while a known problem keeps the standby from following or from being promoted. `keystead standby status` shows it.",
+        has_problem,
     );
 }

@@ -374,6 +374,7 @@ fn read_head(
                 metadata.is_grpc_go = value.to_str().is_ok_and(|it| it.contains("grpc-go/"));
             }
             "grpcgateway-accept" => metadata.through_gateway = true,
+            "keystead-any-role" => metadata.accepts_any_role |= value.as_bytes() == b"true",
             "hasleader" => metadata.require_leader |= value.as_bytes() == b"true",
             "client-api-version" if str::from_utf8(value.as_bytes()).is_err() => {
                 let text = "etcdserver: invalid client api version";

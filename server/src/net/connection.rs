@@ -469,6 +469,7 @@ impl<H: Handler> Served<H> {
                             .common_name
                             .clone_from(&self.client.common_name);
                     }
+                    call.metadata.through_gateway |= self.client.is_gateway;
                     self.handler.handle(call);
                 }
                 Err(status) => rejection::request(self.client.address, &status.message),

@@ -188,12 +188,14 @@ impl Answers {
 fn check_status(headers: &HeaderMap) -> Result<(), GrpcStatus> {
     match tonic::Status::from_header_map(headers) {
         Some(status) if status.code() != Code::Ok => {
-            let mut message = status.message().to_owned();
+            let (mut code, mut message) = (status.code(), status.message().to_owned());
             // The gateway's clients get no trailers.
             if let Some(role) = headers.get(ROLE).and_then(|role| role.to_str().ok()) {
                 message += &format!(" (the cluster is not a primary; its role is {role})");
+                // Patroni tries its next endpoint only after this code.
+                code = Code::Unavailable;
             }
-            Err(GrpcStatus::new(status.code(), message))
+            Err(GrpcStatus::new(code, message))
         }
         _ => Ok(()),
     }

@@ -17,6 +17,7 @@ use crate::cluster::member_changes;
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
+use crate::standby::cluster_role::Needs;
 
 /// The Cluster service.
 #[derive(Clone)]
@@ -34,6 +35,9 @@ impl Cluster {
         metadata: &Metadata,
         request: MemberListRequest,
     ) -> Result<MemberListResponse, GrpcStatus> {
+        if may_replace_endpoints(metadata, &request) {
+            self.local.require_role(Needs::Primary)?;
+        }
         let consensus = &self.local.consensus;
         let members = if request.linearizable {
             consensus.read_barrier().await?;
@@ -129,6 +133,14 @@ impl Cluster {
         audited.end(&outcome);
         outcome
     }
+}
+
+/// Whether the caller may replace its endpoints with the list, as Patroni does through the gateway and clientv3's `Sync`
+/// with a linearizable request. A standby's list would cut it off from the primary; after a refusal it asks its next
+/// endpoint. Keystead's own clients return to their configured endpoints by themselves.
+fn may_replace_endpoints(metadata: &Metadata, request: &MemberListRequest) -> bool {
+    let may_be_sync = metadata.is_grpc_go && request.linearizable;
+    (metadata.through_gateway || may_be_sync) && !metadata.accepts_any_role
 }
 
 /// Whether the leader has refused a removal to protect the quorum. After other errors the member may be gone.

@@ -11,6 +11,7 @@ mod error;
 mod history;
 pub(crate) mod replicator;
 pub(crate) mod standing;
+pub(crate) mod ticket;
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};

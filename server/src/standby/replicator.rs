@@ -30,6 +30,8 @@ pub struct Report {
     pub source: Vec<String>,
     /// The source's newest known revision; 0 if it has not responded yet.
     pub source_revision: i64,
+    /// The highest Raft term that the source has reported since this member started; 0 if none.
+    pub source_term: u64,
     /// The time since the standby last had all changes of the source, if that is known.
     pub lag: Option<Duration>,
     /// Why the standby does not advance.

@@ -2,8 +2,14 @@
 
 use keystead_proto::internal::{Role, Stage};
 
+use super::error::StandbyError;
 use super::replicator::{Report, Rival};
 use crate::member::local_member::LocalMember;
+
+const NO_LEADER: &str = "this member knows no leader, so the standby can neither follow its source nor be promoted; \
+                         `keystead status` shows which members are down";
+const NO_SOURCE: &str = "this member runs without --standby-of, so the standby stops following whenever it is the \
+                         leader; restart it with the flag";
 
 /// The replicated state and the replicator's report, judged together.
 pub(crate) struct Standing {
@@ -45,7 +51,7 @@ impl LocalMember {
                 "a promotion was aborted, but the source may still be stopped; repeat `keystead standby abort`"
                     .to_owned(),
             ),
-            _ => report.problem.clone(),
+            _ => self.obstacle().or_else(|| report.problem.clone()),
         };
         Standing {
             problem,
@@ -53,5 +59,20 @@ impl LocalMember {
             is_superseded: forced.is_some() || rival == Some(Rival::Newer),
             report,
         }
+    }
+
+    /// What keeps a standby from following and from being promoted. While its source gets no writes, the replicator does
+    /// not notice these.
+    fn obstacle(&self) -> Option<String> {
+        match (self.role(), self.config.replicator.is_some()) {
+            (Role::Primary, _) | (Role::Demoted, false) => return None,
+            (_, false) => return Some(NO_SOURCE.to_owned()),
+            (_, true) => {}
+        }
+        if self.consensus.status().leader == 0 {
+            return Some(NO_LEADER.to_owned());
+        }
+        let alarm = self.reader.alarms().first()?.alarm();
+        Some(StandbyError::Alarm(alarm.as_str_name()).to_string())
     }
 }

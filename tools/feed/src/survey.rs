@@ -112,6 +112,35 @@ impl Survey {
             .await;
     }
 
+    /// The endpoints of the cluster that has the newest writes, by the last responses. `known` is as for
+    /// [`primary`](Self::primary).
+    pub fn newest(&self, known: Option<&Timeline>) -> Option<Vec<String>> {
+        let answers = self.answers.borrow();
+        let chosen = answers.choose(known)?;
+        let judged = answers.judged(known).into_iter();
+        let own = judged.filter(|(_, it, outdated)| outdated.is_none() && it.is_like(chosen));
+        Some(own.map(|(endpoint, ..)| endpoint.clone()).collect())
+    }
+
+    /// The endpoints whose last response has a role and a timeline id that `fits` accepts. None if there is none.
+    pub fn matching(&self, fits: impl Fn(Role, Option<u64>) -> bool) -> Option<Vec<String>> {
+        let answers = self.answers.borrow();
+        let judged = answers.judged(None).into_iter();
+        let fitting =
+            judged.filter(|(_, it, _)| fits(it.role, it.timeline.as_ref().map(|it| it.id)));
+        let endpoints = Vec::from_iter(fitting.map(|(endpoint, ..)| endpoint.clone()));
+        (!endpoints.is_empty()).then_some(endpoints)
+    }
+
+    /// The first endpoint whose last call has failed, with the error.
+    pub fn failure(&self) -> Option<(String, Error)> {
+        let answers = self.answers.borrow();
+        let mut all = answers.0.iter();
+        all.find_map(|(endpoint, it)| {
+            Some((endpoint.clone(), it.as_ref()?.as_ref().err()?.clone()))
+        })
+    }
+
     async fn wait_until(&self, condition: impl FnMut(&Answers) -> bool) {
         drop(self.answers.subscribe().wait_for(condition).await);
     }

@@ -32,7 +32,7 @@ pub(crate) async fn run(member: &Member, serves_keys: bool) -> Result<Option<Str
 }
 
 async fn attempt(member: &Member, serves_keys: bool) -> Result<(), Problem> {
-    let (standby, client) = (&member.standby, &member.source.client);
+    let (standby, client) = (&member.standby, member.source.client());
     let there = client.with_deadline(LIMIT).hash(0).await?;
     // etcd 3.5 has the hashed revision only in the header.
     let revision = if there.revision > 0 {

@@ -6,6 +6,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use keystead_client::Client;
+use keystead_client::relay::client_among;
 use keystead_feed::{self as feed, Feed, FeedError, Why};
 use keystead_server::snapshot::UnlinkedFile;
 use keystead_server::standby::StandbyError;
@@ -20,10 +22,20 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two snapshots doubles up to this while they fail, because each one burdens the source.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// Follows the source whenever the member leads a cluster that does so. Runs until the future is dropped.
-pub(crate) async fn run(member: &Member, source: &feed::Source) {
+/// Follows the source whenever the member leads a cluster that does so. `bulk` has all configured endpoints. Runs until
+/// the future is dropped.
+pub(crate) async fn run(member: &Member, bulk: &Client) {
     let is_due = || member.standby.leads() && member.follows() && !member.is_held();
-    whenever(is_due, || Leader::new(member, source).run()).await;
+    let mut selected = member.source.selected.subscribe();
+    loop {
+        let endpoints = selected.borrow_and_update().endpoints().to_vec();
+        let client = client_among(bulk, endpoints).unwrap_or_else(|_| bulk.clone());
+        let source = feed::Source::new(client);
+        tokio::select! {
+            () = whenever(is_due, || Leader::new(member, &source).run()) => {}
+            _ = selected.changed() => {}
+        }
+    }
 }
 
 /// Follows for as long as the member leads.

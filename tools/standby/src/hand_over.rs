@@ -93,13 +93,30 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedO
 /// Lets the source continue. The standby must have stored that the promotion never finishes. Returns warnings.
 pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
     unless_promoted(member, async {
-        // A wrong cluster would accept the abort too, and the standby would forget that its source is still stopped.
-        let status = member.check_source().await?;
-        if status.is_etcd {
-            fence::lower(&member.source, promotion.id).await?;
-            return Ok(Vec::new());
-        }
-        let told = member.source.tell(&promotion, Stage::Aborted).await?;
+        let (status, told) = loop {
+            // A wrong cluster would accept the abort too, and the standby would forget that its source is still stopped.
+            let status = member.check_source().await?;
+            // This passes through the log. So the ticket is older than the start of any forced promotion.
+            member.standby.abort_promotion(promotion.clone()).await?;
+            let current = member.standby.lineage().promotion.clone();
+            if current.is_none_or(|it| it.id != promotion.id) {
+                return match status.role {
+                    Role::Primary => Ok(Vec::new()),
+                    _ => Err(Conflict::Ended.into()),
+                };
+            }
+            if status.is_etcd {
+                fence::lower(member, promotion.id).await?;
+                return Ok(Vec::new());
+            }
+            let told = member
+                .source
+                .tell(&promotion, Stage::Aborted, status.ticket);
+            match told.await? {
+                Some(told) if told.expired => sleep(RETRY_PAUSE).await,
+                told => break (status, told),
+            }
+        };
         let stays_demoted = told.is_none() && status.role == Role::Demoted;
         Ok(Vec::from_iter(
             stays_demoted.then(|| NOT_RELEASED.to_owned()),
@@ -112,13 +129,13 @@ pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec
 async fn withdraw(member: &Member, promotion: Promotion) -> Result<(), Problem> {
     let id = promotion.id;
     member.standby.abort_promotion(promotion).await?;
-    unless_promoted(member, fence::lower(&member.source, id)).await?;
+    unless_promoted(member, fence::lower(member, id)).await?;
     Ok(member.standby.forget_promotion(id).await?)
 }
 
 /// Runs a step that lets the source continue. While it waits for the source, an operator may force a promotion. From
 /// there on, the source must stay stopped.
-async fn unless_promoted<T>(
+pub(crate) async fn unless_promoted<T>(
     member: &Member,
     step: impl Future<Output = Result<T, Problem>>,
 ) -> Result<T, Problem> {
@@ -203,7 +220,9 @@ async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option
     let source = &member.source;
     let begun = loop {
         member.check_history(false).await?;
-        match source.tell(promotion, Stage::Begun).await {
+        let ticket = source.status().await?.ticket;
+        match source.tell(promotion, Stage::Begun, ticket).await {
+            Ok(Some(told)) if told.expired => sleep(RETRY_PAUSE).await,
             Err(Problem::Unreachable(error)) if error.outcome == Outcome::Unknown => {
                 sleep(RETRY_PAUSE).await
             }
@@ -226,7 +245,7 @@ async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option
     if begun.is_some() {
         // The position means nothing in the log of another history.
         member.check_history(false).await?;
-        let committed = source.tell(promotion, Stage::Committed).await?;
+        let committed = source.tell(promotion, Stage::Committed, None).await?;
         return committed.map(|_| None).ok_or(Conflict::Ended.into());
     }
     let is_unchanged = source.end_of_log().await?.source_revision == revision;
@@ -237,7 +256,7 @@ async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option
 }
 
 async fn drain_etcd(member: &Member, promotion: u64) -> Result<(), Problem> {
-    fence::raise(&member.source, promotion).await?;
+    fence::raise(member, promotion).await?;
     // On other members than the leader, the wait is for the leader's next poll.
     member.wants_refresh.send_replace(true);
     until(|| !*member.wants_refresh.borrow() || !member.standby.leads()).await;
@@ -257,7 +276,7 @@ async fn has_all_of_etcd(member: &Member) -> Result<bool, Problem> {
     let standby = &member.standby;
     // After this linearizable read, its member has applied the alarm.
     let last = member.source.read(0).await?.header;
-    let leases = member.source.client.leases_with_header().await?;
+    let leases = member.source.client().leases_with_header().await?;
     let place = standby.place();
     let has_keys_and_leases = place.cursor.is_some()
         && place.revision == last.revision
@@ -274,7 +293,7 @@ async fn has_all_of_etcd(member: &Member) -> Result<bool, Problem> {
 }
 
 async fn has_users_of_etcd(member: &Member) -> Result<bool, Problem> {
-    let there = member.source.client.auth_status().await?;
+    let there = member.source.client().auth_status().await?;
     let (revision, enabled) = member.standby.auth_status();
     // The revision counts from 1, but is not stored before the first change.
     Ok(there.enabled == enabled && there.auth_revision.max(1) == revision.max(1))

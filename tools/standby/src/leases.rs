@@ -45,7 +45,7 @@ async fn renew_all(member: &Member) {
             _ if !has_alarm => sleep(ABSENT_PAUSE).await,
             Some(due) => renew_due(member, due, now).await,
             None => {
-                let listed = member.source.client.leases().await.ok();
+                let listed = member.source.client().leases().await.ok();
                 due = listed.map(|ids| ids.into_iter().map(|id| (id, now)).collect());
             }
         }
@@ -65,7 +65,7 @@ async fn renew_due(member: &Member, due: &mut HashMap<i64, Instant>, now: Instan
 
 /// Returns the lease and the time until it is due again, or `None` if etcd did not answer.
 async fn renew(member: &Member, id: i64) -> Option<(i64, Duration)> {
-    let there = member.source.client.time_to_live(id).await.ok()?;
+    let there = member.source.client().time_to_live(id).await.ok()?;
     if there
         .remaining
         .is_some_and(|remaining| !remaining.is_zero())

@@ -24,6 +24,16 @@ pub(crate) struct Member {
     pub(crate) progress: Mutex<Progress>,
     /// A promotion sets it, and the leader's feed clears it when it has asked etcd again.
     pub(crate) wants_refresh: watch::Sender<bool>,
+    pub(crate) unanswered: Mutex<Unanswered>,
+}
+
+/// The changes of etcd's alarms that this process has requested without getting a response. They may still arrive.
+#[derive(Default)]
+pub(crate) struct Unanswered {
+    /// The promotion and the alarm's member id of each request to stop etcd, oldest first.
+    pub(crate) stops: Vec<(u64, u64)>,
+    /// Whether there is a request to let etcd continue.
+    pub(crate) release: bool,
 }
 
 impl Member {
@@ -46,7 +56,12 @@ impl Member {
             (Role::Standby | Role::Loading, _) | (Role::Demoted, Role::Demoted) => {
                 Err(Problem::NotPrimary)
             }
-            _ => self.check_cluster(status.cluster_id).map(|()| status),
+            _ => {
+                self.check_cluster(status.cluster_id)?;
+                let mut progress = self.progress.lock();
+                progress.source_term = progress.source_term.max(status.term);
+                Ok(status)
+            }
         }
     }
 

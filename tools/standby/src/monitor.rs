@@ -7,6 +7,8 @@ use keystead_server::standby::Rival;
 use keystead_state::timeline;
 use tokio::time::sleep;
 
+use crate::fence;
+use crate::hand_over::unless_promoted;
 use crate::member::{Member, whenever};
 use crate::problem::Problem;
 use crate::source::Status;
@@ -60,6 +62,14 @@ async fn ask_source(member: &Member) -> Option<Problem> {
         .promotion
         .as_ref()
         .map_or(0, |it| it.id);
+    if status.is_etcd && status.role == Role::Primary && own == 0 {
+        // The abort is over, so etcd's writes are no longer the effect of a delayed request.
+        member.unanswered.lock().release = false;
+    } else if status.is_etcd {
+        // If this fails, the next round tries again.
+        let undone = unless_promoted(member, fence::undo_late_stop(member, own));
+        undone.await.ok();
+    }
     if status.stage_of(own) == Some(Stage::Aborted) {
         // The source has continued. If this fails, the next round tries again.
         member.standby.forget_promotion(own).await.ok();
@@ -77,18 +87,37 @@ async fn ask_source(member: &Member) -> Option<Problem> {
     (status.role == Role::Demoted).then_some(Problem::SourceStopped)
 }
 
-/// The old source of a promoted cluster may be gone, but it must not serve clients.
+/// The old source of a primary must not serve clients. While it cannot be asked, that is not known.
 async fn ask_old_source(member: &Member) -> Option<Problem> {
     member.progress.lock().forget(Instant::now());
-    let status = member.source.status().await.ok();
-    let status = status.filter(|it| member.check_cluster(it.cluster_id).is_ok());
-    if !member.standby.place().promoted {
-        // A primary may name its own standby, in order to follow it after a promotion.
-        let names_standby =
-            status.is_some_and(|it| matches!(it.role, Role::Standby | Role::Loading));
-        return (!names_standby).then_some(Problem::OwnData);
+    member.unanswered.lock().stops.clear();
+    let status = member.source.status().await;
+    let is_promoted = member.standby.place().promoted;
+    let found = match status {
+        // A primary may list its own standby, in order to follow it after a promotion.
+        Ok(status) if matches!(status.role, Role::Standby | Role::Loading) => None,
+        Ok(_) if !is_promoted => Some(Problem::OwnData),
+        Ok(status) if member.check_cluster(status.cluster_id).is_err() => {
+            Some(Problem::Replaced(status.cluster_id))
+        }
+        Ok(status) => compare_with_old_source(member, status).await,
+        Err(Problem::Unreachable(error) | Problem::Refused(error) | Problem::Declined(error)) => {
+            Some(Problem::Unobserved(error.to_string()))
+        }
+        Err(problem) => Some(problem),
+    };
+    // An endpoint that does not respond may belong to a further cluster.
+    let silent = member.progress.lock().silent.clone();
+    found.or(silent
+        .map(|(endpoint, error)| Problem::Unobserved(format!("{endpoint}: {}", error.message))))
+}
+
+async fn compare_with_old_source(member: &Member, status: Status) -> Option<Problem> {
+    let own = member.standby.timeline();
+    if let Some(own) = own.as_ref().filter(|_| status.is_etcd) {
+        // If this fails, the next round tries again.
+        fence::undo_late_release(member, own.id).await.ok();
     }
-    let (status, own) = (status?, member.standby.timeline());
     // A name or a proxy may have moved to this cluster.
     let is_itself = match own.as_ref().zip(status.timeline.as_ref()) {
         Some((own, other)) => own.id == other.id,
@@ -96,7 +125,6 @@ async fn ask_old_source(member: &Member) -> Option<Problem> {
     };
     let is_newer = own.as_ref().is_some_and(|own| is_newer(&status, own.id));
     match status.role {
-        Role::Standby | Role::Loading => None,
         _ if is_itself => None,
         Role::Demoted if status.is_etcd => Some(Problem::EtcdRuns),
         role if is_newer => (role == Role::Primary).then_some(Problem::Overruled),
@@ -140,7 +168,7 @@ async fn announce(member: &Member, status: &Status, own: &Timeline) {
         ..Promotion::default()
     };
     // If this fails, the next round tries again.
-    let told = member.source.tell(&promotion, Stage::Forced).await;
+    let told = member.source.tell(&promotion, Stage::Forced, None).await;
     if matches!(told, Err(Problem::Declined(_))) && status.timeline.is_none() {
         // It may be restored from this cluster's backup. Its timeline shows that only after its first feed.
         member.source.end_of_log().await.ok();

@@ -39,13 +39,13 @@ pub(crate) enum Problem {
     )]
     OwnData,
     #[error(
-        "the source has stopped its writes; promote this cluster, or if another one has taken over, set \
-         --standby-of to that cluster"
+        "the source has stopped its writes; promote this cluster, or if another one has taken over, make sure that \
+         --standby-of lists that cluster and that it is reachable"
     )]
     SourceStopped,
     #[error(
-        "the source has switched over to the cluster at {0}, which this standby cannot follow by itself; set \
-         --standby-of to that cluster"
+        "the source has switched over to the cluster at {0}; make sure that --standby-of lists that cluster and that it \
+         is reachable"
     )]
     HandedOver(String),
     #[error(
@@ -61,6 +61,16 @@ pub(crate) enum Problem {
         "this member has not caught up with the source for {0} s; the status of this cluster's leader may show the cause"
     )]
     Stalled(u64),
+    #[error(
+        "cannot check for split brain, because a cluster in --standby-of does not report its role: {0}; restore the \
+         access to it, or remove --standby-of if that cluster is retired"
+    )]
+    Unobserved(String),
+    #[error(
+        "--standby-of now points to another cluster, with the id {0:x}; keep this cluster's clients away from it, and \
+         correct or remove the flag"
+    )]
+    Replaced(u64),
     #[error("the old etcd still runs, and its reads and watches are out of date; stop it")]
     EtcdRuns,
     #[error(

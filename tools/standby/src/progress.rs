@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use keystead_client::Error;
 use keystead_server::standby::{Report, Rival};
 use tracing::{info, warn};
 
@@ -21,6 +22,9 @@ pub(crate) struct Progress {
     caught_up_at: Option<Instant>,
     began: Instant,
     pub(crate) source_is_primary: bool,
+    pub(crate) source_term: u64,
+    /// An endpoint of `--standby-of` that does not respond, if there are several.
+    pub(crate) silent: Option<(String, Error)>,
     pub(crate) other_successor: Option<String>,
     pub(crate) rival: Option<Rival>,
     /// What is wrong with the source.
@@ -41,6 +45,8 @@ impl Progress {
             caught_up_at: None,
             began: now,
             source_is_primary: false,
+            source_term: 0,
+            silent: None,
             other_successor: None,
             rival: None,
             source: Finding::default(),
@@ -86,6 +92,7 @@ impl Progress {
         Report {
             source: Vec::new(),
             source_revision: self.source_revision,
+            source_term: self.source_term,
             lag: self.caught_up_at.map(|_| behind),
             problem: known.cloned().or(stalled),
             source_is_primary: self.source_is_primary,

@@ -17,7 +17,7 @@ use crate::member::Member;
 use crate::problem::Problem;
 use crate::progress::Progress;
 use crate::source::Source;
-use crate::{follow, hand_over, leases, monitor};
+use crate::{follow, hand_over, leases, monitor, selection};
 
 /// Replicates from a source, running alongside a member. The member's configuration needs the replicator before the
 /// member starts, so creating it and starting it are separate steps.
@@ -60,22 +60,22 @@ impl SourceReplicator {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let member = Arc::new(Member {
             standby,
-            source: Source {
-                client: self.control.clone(),
-            },
+            source: Source::new(self.control.clone()),
             progress: Mutex::new(Progress::new(Instant::now())),
             wants_refresh: watch::Sender::new(false),
+            unanswered: Mutex::default(),
         });
         let started = self.started.set((member.clone(), runtime.handle().clone()));
         started.map_err(|_| io::Error::other("the replicator was started before"))?;
-        let feed = keystead_feed::Source::new(self.bulk.clone());
+        let bulk = self.bulk.clone();
         let (stop, stopped) = oneshot::channel();
         let thread = std::thread::Builder::new().name("replicator".to_owned());
         thread.spawn(move || {
             runtime.block_on(async {
                 tokio::select! {
                     () = monitor::run(&member) => {}
-                    () = follow::run(&member, &feed) => {}
+                    () = selection::run(&member) => {}
+                    () = follow::run(&member, &bulk) => {}
                     () = leases::run(&member) => {}
                     _ = stopped => {}
                 }

@@ -1,22 +1,26 @@
 //! Calls to the source other than the change feed: reading its identity and position, and stopping the writes of a
 //! Keystead source.
 
-use keystead_client::relay::Relay;
+use keystead_client::relay::{Relay, client_among};
 use keystead_client::{Client, KeyRange, Kind, Range, RangeResult};
 use keystead_proto::etcdserverpb as etcd;
 use keystead_proto::internal::{Promotion, Role, Stage, Timeline};
 use keystead_proto::replication::{
     Batch, ChangesRequest, DemoteRequest, DemoteResponse, HandOverRequest, HandOverResponse,
-    StatusRequest, StatusResponse,
+    StatusRequest, StatusResponse, Ticket,
 };
 use keystead_state::timeline::is_fence;
 use prost::Message;
+use tokio::sync::watch;
 
 use crate::problem::Problem;
 
 /// The source, over a connection that no snapshot or feed keeps busy.
 pub(crate) struct Source {
-    pub(crate) client: Client,
+    /// Has all endpoints of `--standby-of`.
+    pub(crate) configured: Client,
+    /// Has those of the cluster that is in use.
+    pub(crate) selected: watch::Sender<Client>,
 }
 
 /// What a member of the source says about its cluster.
@@ -24,6 +28,7 @@ pub(crate) struct Source {
 pub(crate) struct Status {
     pub(crate) cluster_id: u64,
     pub(crate) revision: i64,
+    pub(crate) term: u64,
     /// An etcd with the alarm of a promotion counts as demoted.
     pub(crate) role: Role,
     /// Also true for a Keystead that is too old to have roles.
@@ -32,6 +37,7 @@ pub(crate) struct Status {
     pub(crate) follows_itself: bool,
     pub(crate) timeline: Option<Timeline>,
     pub(crate) successor: Option<Promotion>,
+    pub(crate) ticket: Option<Ticket>,
 }
 
 impl Status {
@@ -51,6 +57,25 @@ impl Status {
 }
 
 impl Source {
+    pub(crate) fn new(configured: Client) -> Self {
+        let selected = watch::Sender::new(configured.clone());
+        Self {
+            configured,
+            selected,
+        }
+    }
+
+    pub(crate) fn client(&self) -> Client {
+        self.selected.borrow().clone()
+    }
+
+    /// Makes all further calls use these of the configured endpoints.
+    pub(crate) fn select(&self, endpoints: Vec<String>) {
+        if let Ok(client) = client_among(&self.configured, endpoints) {
+            self.selected.send_replace(client);
+        }
+    }
+
     pub(crate) async fn status(&self) -> Result<Status, Problem> {
         // Unlike `Client::status`, this leaves a member that has no leader.
         let path = "/etcdserverpb.Maintenance/Status";
@@ -61,6 +86,7 @@ impl Source {
         let etcd = Status {
             cluster_id: header.cluster_id,
             revision: header.revision,
+            term: member.raft_term,
             role: if is_stopped {
                 Role::Demoted
             } else {
@@ -70,15 +96,17 @@ impl Source {
             follows_itself: false,
             timeline: None,
             successor: None,
+            ticket: None,
         };
         let path = "/keystead.replication.Replication/Status";
         match self.call::<StatusResponse>(path, StatusRequest {}).await {
             Ok(status) => Ok(Status {
                 role: status.role(),
                 is_etcd: false,
-                follows_itself: status.source == self.client.endpoints(),
+                follows_itself: status.source == self.configured.endpoints(),
                 timeline: status.timeline,
                 successor: status.successor,
+                ticket: status.ticket,
                 ..etcd
             }),
             Err(Problem::Unreachable(error)) if error.kind == Kind::Unimplemented => Ok(etcd),
@@ -88,13 +116,14 @@ impl Source {
 
     /// The first batch from the end of Keystead's log.
     pub(crate) async fn end_of_log(&self) -> Result<Batch, Problem> {
-        let relay = Relay::new(&self.client, None);
+        let relay = Relay::new(&self.client(), None);
         let request = ChangesRequest {
             after: None,
             identify: true,
         };
         let mut changes = relay.changes(&request).await?;
-        let first = tokio::time::timeout(self.client.call_options().deadline, changes.batch());
+        let deadline = self.configured.call_options().deadline;
+        let first = tokio::time::timeout(deadline, changes.batch());
         let first = first.await.unwrap_or(Ok(None))?;
         let silent = || {
             changes
@@ -116,13 +145,14 @@ impl Source {
         &self,
         promotion: &Promotion,
         stage: Stage,
+        ticket: Option<Ticket>,
     ) -> Result<Option<HandOverResponse>, Problem> {
         let promotion = Some(Promotion {
             stage: stage.into(),
             ..promotion.clone()
         });
         let path = "/keystead.replication.Replication/HandOver";
-        let request = HandOverRequest { promotion };
+        let request = HandOverRequest { promotion, ticket };
         let answer = match stage {
             // A repetition could reach another cluster.
             Stage::Begun => self.call_once(path, request).await,
@@ -141,7 +171,7 @@ impl Source {
             count_only: true,
             ..Range::new(KeyRange::key("\0"))
         };
-        self.client.range(range).await
+        self.client().range(range).await
     }
 
     /// Makes a call that is applied at most once.
@@ -150,7 +180,7 @@ impl Source {
         path: &'static str,
         request: impl Message,
     ) -> Result<A, Problem> {
-        let (relay, request) = (Relay::new(&self.client, None), request.encode_to_vec());
+        let (relay, request) = (Relay::new(&self.client(), None), request.encode_to_vec());
         Ok(A::decode(relay.write(path, &request).await?)?)
     }
 
@@ -160,7 +190,7 @@ impl Source {
         path: &'static str,
         request: impl Message,
     ) -> Result<A, Problem> {
-        let (relay, request) = (Relay::new(&self.client, None), request.encode_to_vec());
+        let (relay, request) = (Relay::new(&self.client(), None), request.encode_to_vec());
         Ok(A::decode(relay.read(path, &request).await?)?)
     }
 }

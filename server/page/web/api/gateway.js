@@ -78,7 +78,10 @@ export async function call(path, request, signal) {
  * @param {{ signal?: AbortSignal | undefined, token?: string | undefined }} options
  */
 export async function post(base, path, request, { signal, token }) {
-  const headers = { "content-type": "application/json", ...authorization(token) };
+  // A standby gives its member list only to callers that do not take it for their endpoints.
+  /** @type {Record<string, string>} */
+  const anyRole = path === "cluster/member/list" ? { "grpc-metadata-keystead-any-role": "true" } : {};
+  const headers = { "content-type": "application/json", ...anyRole, ...authorization(token) };
   const body = encodeRequest(request);
   const text = await fetchText(`${base}v3/${path}`, signal, { method: "POST", headers, body });
   return /** @type {Answers[Path]} */ (parse(text));

@@ -4,6 +4,7 @@ mod connectivity;
 mod hashes;
 mod start;
 pub(crate) mod tail;
+mod term;
 
 use std::sync::Arc;
 use std::time::Duration;

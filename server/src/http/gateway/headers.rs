@@ -12,7 +12,7 @@ use crate::net::grpc;
 
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 /// HTTP headers that set gRPC metadata, with the names of that metadata.
-const METADATA: [(&str, HeaderName); 4] = [
+const METADATA: [(&str, HeaderName); 5] = [
     ("grpc-metadata-token", HeaderName::from_static("token")),
     ("grpc-metadata-authorization", AUTHORIZATION),
     (
@@ -22,6 +22,10 @@ const METADATA: [(&str, HeaderName); 4] = [
     (
         "grpc-metadata-client-api-version",
         HeaderName::from_static("client-api-version"),
+    ),
+    (
+        "grpc-metadata-keystead-any-role",
+        HeaderName::from_static("keystead-any-role"),
     ),
 ];
 

@@ -48,6 +48,8 @@ pub struct Metadata {
     pub is_grpc_go: bool,
     /// Whether an HTTP gateway has forwarded the request of one of its clients.
     pub through_gateway: bool,
+    /// The header `keystead-any-role: true`: the caller wants the members of this cluster even if it is not the primary.
+    pub accepts_any_role: bool,
     /// The common name in the client's verified certificate. None without a certificate, and for a
     /// request [through a gateway](Self::through_gateway), because the certificate is the gateway's.
     pub common_name: Option<Arc<str>>,

@@ -19,6 +19,7 @@ use crate::cluster::leader_request;
 use crate::error::{Code, GrpcStatus};
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
+use crate::standby::ticket;
 use crate::threads::task::spawn_local;
 
 /// How often to ask whether the leader has applied a demotion.
@@ -58,6 +59,7 @@ impl Replication {
             successor: lineage.successor.clone(),
             held: !lineage.hold.is_empty(),
             two_primaries: standing.two_primaries,
+            ticket: Some(ticket::issue(&lineage)),
         })
     }
 
@@ -90,6 +92,16 @@ impl Replication {
         if role == Role::Loading && promotion.stage() != Stage::Aborted {
             return Err(Refusal::Conflict(Conflict::NotSource).into());
         }
+        let lineage = self.member.reader.lineage();
+        if request
+            .ticket
+            .is_some_and(|it| !ticket::is_valid(&it, &lineage))
+        {
+            return Ok(HandOverResponse {
+                expired: true,
+                ..HandOverResponse::default()
+            });
+        }
         let stops_writes = promotion.stage() == Stage::Begun;
         match self.member.step(Step::Successor(promotion)).await {
             // The standby then does what it does with an older release.
@@ -102,7 +114,11 @@ impl Replication {
             return Ok(HandOverResponse::default());
         }
         let DemoteResponse { position, revision } = self.last_write().await?;
-        Ok(HandOverResponse { position, revision })
+        Ok(HandOverResponse {
+            position,
+            revision,
+            expired: false,
+        })
     }
 
     pub(in crate::service) async fn promote(

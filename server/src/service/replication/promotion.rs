@@ -5,11 +5,19 @@ use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{Promotion, Role, Stage, TakeOver};
 use keystead_proto::replication::{AbortResponse, PromoteRequest, PromoteResponse};
 use keystead_state::{Conflict, Refusal};
+use tokio::time::sleep;
 
 use crate::error::{Code, GrpcStatus};
 use crate::member::local_member::LocalMember;
 use crate::standby::cluster_role::client_urls;
 use crate::standby::replicator::{HandedOver, Replicator};
+use crate::standby::ticket;
+
+/// A promoted cluster's Raft term exceeds its source's by at least this much, because the source may still hold elections
+/// while clients reach it.
+const TERM_MARGIN: u64 = 100_000;
+/// The most that a revision bump adds to the term: the default bump.
+const MAX_TERM_BUMP: u64 = 1_000_000_000;
 
 const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are two primaries now (split brain); \
                            stop it, or use `keystead standby demote` there";
@@ -69,6 +77,8 @@ async fn take_over(
     member: &LocalMember,
     replicator: &dyn Replicator,
 ) -> Result<HandedOver, GrpcStatus> {
+    // The election interrupts the replication, so it comes before the wait for the standby to catch up.
+    pass_term(member, source_term(member)).await?;
     let new = Promotion {
         id: member.random_id(),
         stage: Stage::Checking.into(),
@@ -81,6 +91,8 @@ async fn take_over(
         Ok(warnings) => warnings,
         Err(cause) => return Err(give_up(member, &promotion, &cause).await),
     };
+    // After a restart, the source's term may not have been known before.
+    pass_term(member, source_term(member)).await?;
     advance(member, &promotion, Stage::Begun).await?;
     let id = promotion.id;
     let handed_over = replicator.hand_over(promotion).await;
@@ -111,6 +123,23 @@ async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> Gr
 /// Promotes without the source. Returns the warnings.
 async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, Refusal> {
     let mut warnings = vec![two_primaries(member)];
+    // The source's last term may be unknown. Like its last revision, it is taken to be below the bumped revision.
+    let revision = member.reader.store().current().unsigned_abs();
+    // Earlier switchovers have raised the term but not the revision, so a small bump may not pass an unknown one.
+    let is_unknown = source_term(member) == 0 && member.role() != Role::Demoted;
+    let bump = if is_unknown {
+        MAX_TERM_BUMP
+    } else {
+        bump_revision.min(MAX_TERM_BUMP)
+    };
+    let bumped = revision + bump;
+    pass_term(member, source_term(member).max(bumped)).await?;
+    let promotion = member.reader.lineage().promotion.clone();
+    if let Some(aborted) = promotion.filter(|it| it.stage() == Stage::Aborted) {
+        // No member sends the abort after this step, and the source rejects those in flight after the wait.
+        member.step(Step::ForgetPromotion(aborted.id)).await?;
+        sleep(ticket::VALIDITY).await;
+    }
     let take_over = TakeOver {
         id: member.random_id(),
         force: true,
@@ -125,6 +154,20 @@ async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, 
         stepped => stepped?,
     }
     Ok(warnings)
+}
+
+/// Raises the cluster's Raft term above `term`, unless that is 0. The promoted cluster keeps its source's id, and clients
+/// such as Patroni reject every response with a lower term than they have seen for that id.
+async fn pass_term(member: &LocalMember, term: u64) -> Result<(), Refusal> {
+    if term == 0 || member.consensus.status().term >= term.saturating_add(TERM_MARGIN) {
+        return Ok(());
+    }
+    let raised = term.saturating_add(2 * TERM_MARGIN);
+    member.consensus.raise_term(raised).await
+}
+
+fn source_term(member: &LocalMember) -> u64 {
+    member.standing().report.source_term
 }
 
 fn two_primaries(member: &LocalMember) -> String {

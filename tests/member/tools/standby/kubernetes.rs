@@ -1,10 +1,15 @@
 //! A real kube-apiserver moves from etcd to a standby without a restart, while its clients create and watch objects.
+//! It also starts on a member whose memory is too small for its first list.
 
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use keystead_tests::{Authority, Kind, eventually, free_address, is_long, skip};
+use futures::StreamExt as _;
+use keystead_proto::etcdserverpb::PutRequest;
+use keystead_tests::{
+    Authority, Kind, MemoryCgroup, Server, Unary, eventually, free_address, http, is_long, skip,
+};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -80,6 +85,57 @@ async fn kube_apiserver_moves_from_etcd_without_a_restart() {
         assert_eq!(event["type"], "ADDED", "{event}");
         assert_eq!(version_and_name(&event["object"]), object);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kube_apiserver_becomes_ready_with_56_mb_of_secrets_on_a_member_with_512_mib() {
+    const SECRETS: usize = 1400;
+    if !is_long() {
+        return skip("only the long run has time for it");
+    }
+    let Some(program) = kube_apiserver().await else {
+        return skip("kube-apiserver is missing, and micromamba could not install it");
+    };
+    let Some(cgroup) = MemoryCgroup::create(512 << 20) else {
+        return;
+    };
+    let mut server = Server::prepare(Kind::Keystead, &[], &[]).expect("it is not etcd");
+    server.run_in(&cgroup);
+    server.restart().await;
+    let channel = server.channel();
+    // kube-apiserver also reads objects that are stored as JSON.
+    let store_secret = async |number| {
+        let name = format!("release-{number}");
+        let secret = json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": { "name": name, "namespace": "default" },
+            "data": { "release": "A".repeat(40_000) },
+        });
+        let request = PutRequest {
+            key: format!("/registry/secrets/default/{name}").into(),
+            value: secret.to_string().into(),
+            ..PutRequest::default()
+        };
+        request.send(channel.clone()).await.expect("a put");
+    };
+    let numbers = futures::stream::iter(0..SECRETS);
+    numbers.for_each_concurrent(16, store_secret).await;
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let endpoint = format!("http://{}", server.address());
+    let api = ApiServer::start(&program, directory.path(), &endpoint).await;
+    eventually("kube-apiserver to become ready", async || {
+        let ready = api.curl("/readyz").output().await.expect("curl starts");
+        ready.status.success().then_some(())
+    })
+    .await;
+    // With this version, the list comes from its cache.
+    let cached = api.get("/api/v1/secrets?resourceVersion=0").await;
+    assert_eq!(cached["items"].as_array().map(Vec::len), Some(SECRETS));
+    let metrics = http(server.address(), http::Request::get("/metrics"), "").await;
+    let none = "\nkeystead_memory_shortened_pages_total 0\n";
+    assert!(!metrics.text().await.contains(none), "all lists have fit");
 }
 
 async fn kube_apiserver() -> Option<String> {

@@ -55,7 +55,7 @@ async fn a_primary_may_name_its_own_standby() {
     second.reached(revision).await;
     second.kill();
     first.follow(&second.endpoints());
-    first.reports("has data of its own").await;
+    first.reports("cannot check for split brain").await;
     second.launch();
     first
         .status_when(0, "no problem", |status| status["problem"].is_null())

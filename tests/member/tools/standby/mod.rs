@@ -1,12 +1,16 @@
 //! Standbys that follow Keystead and etcd, and take over from them.
 
+mod clients;
+mod delays;
 mod faults;
 mod kubernetes;
 mod mistakes;
 mod moves;
 mod proxy;
 mod restores;
+mod signals;
 mod site;
 mod succession;
 mod takeover;
+mod trap;
 mod workload;
