@@ -33,6 +33,11 @@ pub(super) fn lines(out: &mut Output, printer: &Printer, report: &Report) -> io:
     writeln!(out, "\nCluster:  {id:x}, seen through {asked}")?;
     writeln!(out, "Role:     {role}")?;
     writeln!(out, "Revision: {}", status.header.revision)?;
+    match cluster.compared_revision() {
+        Some(revision) => writeln!(out, "Data:     compared at revision {revision}")?,
+        None if cluster.members.len() > 1 => writeln!(out, "Data:     not compared")?,
+        None => {}
+    }
     let quota = match space.quota_bytes.zip(space.share()) {
         Some((bytes, share)) => format!(" of {} ({})", size(bytes), percent(share)),
         None => ", no quota".to_owned(),
@@ -140,6 +145,7 @@ fn cluster_json(cluster: &Cluster) -> Value {
         "id": format!("{:x}", status.header.cluster_id),
         "role": cluster.status.role.name(),
         "revision": status.header.revision,
+        "compared_revision": cluster.compared_revision(),
         "leader": (status.leader != 0).then(|| cluster.name_of(status.leader)),
         "alarms": Vec::from_iter(cluster.status.alarms.iter().map(|alarm| &alarm.kind)),
         "space": {

@@ -15,7 +15,8 @@ const { findings } = await import("../web/model/verdict.js");
 /**
  * @typedef {{ state: Member["state"], learner: boolean, leader: number, errors: string[], version: string,
  *   revision: number, file: number, used: number, quota: number, lag: number, metrics: string[] | null }} Facts
- * @typedef {{ name: string, all?: Partial<Facts>, members: Partial<Facts>[], findings: string[][] }} Case
+ * @typedef {{ name: string, all?: Partial<Facts>, members: Partial<Facts>[], endpoints?: object[],
+ *   findings: string[][] }} Case
  */
 
 const COMMITTED = 100_000;
@@ -51,7 +52,8 @@ function verdict(members) {
 }
 
 test("the verdict is that of the table", () => {
-  for (const { name, all, members, findings } of table.cases) {
+  // The web UI gets the findings about endpoints from `keystead ui`.
+  for (const { name, all, members, findings } of table.cases.filter(({ endpoints }) => !endpoints)) {
     assert.deepEqual(verdict(members.map((own) => ({ ...all, ...own }))), findings, name);
   }
 });

@@ -1,5 +1,6 @@
 //! What a survey has found out about a cluster, and the figures that follow from it.
 
+use crate::comparison::Endpoint;
 use crate::metrics::Metrics;
 use crate::status::Status;
 
@@ -10,6 +11,10 @@ pub struct Cluster {
     pub status: Status,
     /// All members, by name. A learner lists only itself.
     pub members: Vec<Member>,
+    /// All addresses that responded, also those of other clusters. That member's comes first.
+    pub endpoints: Vec<Endpoint>,
+    /// The user's endpoints that did not respond, and are not client URLs of members.
+    pub silent: Vec<String>,
 }
 
 /// A member.
@@ -74,6 +79,19 @@ impl Cluster {
     pub fn name_of(&self, id: u64) -> String {
         let member = self.members.iter().find(|member| member.id == id);
         member.map_or_else(|| format!("{id:x}"), |member| member.name.clone())
+    }
+
+    /// The revision at which the members' data was hashed for a comparison, if it was.
+    pub fn compared_revision(&self) -> Option<i64> {
+        let first = self.endpoints.first()?;
+        let own = self
+            .endpoints
+            .iter()
+            .filter(|it| first.shares_cluster_with(it));
+        let mut hashes = own.filter_map(|it| it.hash);
+        let one = hashes.next()?;
+        let is_comparable = hashes.any(|it| it.compact_revision == one.compact_revision);
+        is_comparable.then_some(one.revision)
     }
 
     /// The space of the fullest member.

@@ -2,13 +2,15 @@
 //! whether the cluster is healthy, and if not, what to do. It only reads, and needs no quorum.
 //!
 //! ```text
-//!   survey ─► cluster, status, metrics ─► verdict, certificates ─► Report
+//!   survey ─► cluster, status, metrics ─► verdict, certificates, comparison ─► Report
 //! ```
 //!
-//! The web UI has the same verdict in `server/page/web/model/verdict.js`. `tests/verdicts.json` tests both.
+//! The web UI has the same verdict in `server/page/web/model/verdict.js`. `tests/verdicts.json` tests both. A browser
+//! does not know the user's endpoints, so `keystead ui` gives it the findings of [`compare_endpoints`].
 
 mod certificates;
 mod cluster;
+mod comparison;
 mod finding;
 mod metrics;
 mod scrape;
@@ -23,6 +25,7 @@ use keystead_client::{ConnectOptions, Kind};
 
 pub use certificates::tells_of_ended_certificate;
 pub use cluster::{Cluster, Member, Space, State};
+pub use comparison::Endpoint;
 pub use finding::{Finding, Tone};
 pub use metrics::Metrics;
 pub use scrape::scrape;
@@ -30,6 +33,8 @@ pub use status::{Alarm, Role, Status};
 pub use survey::may_call;
 pub use verdict::findings;
 pub use words::percent;
+
+use crate::survey::Depth;
 
 /// The state of a cluster, and the verdict on it.
 #[derive(Debug)]
@@ -46,7 +51,7 @@ impl Report {
     /// # Errors
     /// An endpoint is invalid, or the cluster refuses the user.
     pub async fn of(options: &ConnectOptions) -> keystead_client::Result<Report> {
-        let (cluster, failures) = survey::survey(options).await;
+        let (cluster, failures) = survey::survey(options, Depth::Data).await;
         let mut findings = Vec::from_iter(certificates::refusals(&failures));
         if let Some(cluster) = &cluster {
             findings.extend(certificates::own(&options.tls, SystemTime::now()));
@@ -73,4 +78,18 @@ impl Report {
     pub fn is_healthy(&self) -> bool {
         self.findings.iter().all(|it| it.tone == Tone::Good)
     }
+}
+
+/// The findings about endpoints that belong to different clusters. It compares no data, so it is cheap enough to repeat.
+pub async fn compare_endpoints(options: &ConnectOptions) -> Vec<Finding> {
+    let (cluster, _) = survey::survey(options, Depth::Status).await;
+    cluster.map_or_else(Vec::new, |it| {
+        comparison::findings(&it.endpoints, &it.silent)
+    })
+}
+
+/// The finding that the endpoints belong to several clusters that accept writes, if they do.
+pub async fn split_brain(options: &ConnectOptions) -> Option<Finding> {
+    let (cluster, _) = survey::survey(options, Depth::Status).await;
+    comparison::split_brain(&comparison::clusters(&cluster?.endpoints))
 }

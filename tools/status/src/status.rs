@@ -1,6 +1,9 @@
 //! Parses the status of one member. Alarms, the cluster's role and stalled disks are reported as strings in the errors
 //! of the status response.
 
+/// The upper half of the member id in the alarms with which a promoted standby stops etcd.
+const FENCE: u64 = 0x6b65_7973;
+
 /// The status of a member.
 #[derive(Clone, Debug)]
 pub struct Status {
@@ -34,6 +37,20 @@ pub struct Alarm {
     pub kind: String,
     /// The member id in the alarm.
     pub member: u64,
+}
+
+impl Status {
+    /// Whether it is an etcd whose writes a standby has stopped.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.alarms.iter().any(Alarm::is_fence)
+    }
+}
+
+impl Alarm {
+    /// Whether a promotion has raised it, and not damage.
+    pub(crate) fn is_fence(&self) -> bool {
+        self.member >> 32 == FENCE
+    }
 }
 
 impl From<keystead_client::Status> for Status {

@@ -4,54 +4,110 @@
 
 use futures::future::join_all;
 use keystead_client::relay::HttpDialler;
-use keystead_client::{Client, ConnectOptions, Error};
+use keystead_client::{Client, ConnectOptions, Error, Hash};
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Member, State};
+use crate::comparison::Endpoint;
 use crate::metrics::Metrics;
 use crate::scrape::scrape;
 use crate::status::{Role, Status};
 
-/// What the member at one address has told.
+/// A hash reads the whole history, so the data of a larger store is not compared.
+const MAX_HASHED_BYTES: i64 = 1 << 30;
+
+/// How much a survey asks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// Statuses, member lists and metrics.
+    Status,
+    /// Also the hashes of the data.
+    Data,
+}
+
+/// A connection to one address, and what its member has reported.
 struct Visit {
     client: Client,
-    address: String,
-    status: Status,
-    /// None from a learner.
-    listed: Option<Vec<keystead_client::Member>>,
-    metrics: Option<Metrics>,
+    found: Endpoint,
 }
 
 /// Returns the cluster if any endpoint told its status, and why each other address did not.
-pub(crate) async fn survey(options: &ConnectOptions) -> (Option<Cluster>, Vec<Error>) {
+pub(crate) async fn survey(
+    options: &ConnectOptions,
+    depth: Depth,
+) -> (Option<Cluster>, Vec<Error>) {
     if options.wait_for_server {
         // One member is enough. If none starts, the visits tell why.
         let _unreachable = Client::connect(options.clone()).await;
     }
     let (mut visits, mut failures) = visit_all(&options.endpoints, options).await;
-    // The endpoints may also name the standby of a cluster.
-    visits.sort_by_key(|it| (it.listed.is_none(), it.status.role != Role::Primary));
-    let Some(first) = visits.first() else {
+    // The endpoints may also list the standby of a cluster, or a member that has left it.
+    visits.sort_by_key(|Visit { found, .. }| {
+        let has_no_leader = found.status.answer.leader == 0;
+        (found.members.is_none(), !found.is_primary(), has_no_leader)
+    });
+    let Some(first) = visits.first().map(|it| it.found.clone()) else {
         return (None, failures);
     };
-    let (status, listed) = (first.status.clone(), first.members());
-    let missing = listed.iter().filter(|it| find(&visits, it.id).is_none());
+    let listed = members(&first);
+    let urls = listed.iter().flat_map(|member| &member.client_urls);
+    let silent = failures.iter().map(|it| it.endpoint.clone());
+    let silent = Vec::from_iter(silent.filter(|it| !urls.clone().any(|url| is_url_of(url, it))));
+
+    let has_responded = |id| visits.iter().any(|it| it.found.id() == id);
+    let missing = listed.iter().filter(|it| !has_responded(it.id));
     let urls = missing.flat_map(|member| member.client_urls.iter().cloned());
     let urls = Vec::from_iter(urls.filter(|url| is_worth_a_call(url, &options.endpoints)));
     let (more, failed) = visit_all(&urls, options).await;
-    visits.extend(more);
+    // From this machine, an advertised address such as localhost may lead to another server.
+    let is_listed = |visit: &Visit| listed.iter().any(|it| it.id == visit.found.id());
+    visits.extend(more.into_iter().filter(is_listed));
     failures.extend(failed);
-    visits.retain(|visit| listed.iter().any(|member| member.id == visit.id()));
 
-    let leader = find(&visits, status.answer.leader).map_or(&status, |it| &it.status);
-    let committed = leader.answer.raft_index;
+    let mut own = visits.iter().map(|it| &it.found);
+    let leader =
+        own.find(|it| it.id() == first.status.answer.leader && first.shares_cluster_with(it));
+    let committed = leader.unwrap_or(&first).status.answer.raft_index;
     // Entries that were committed between two visits must not count as lag.
     join_all(visits.iter_mut().map(Visit::refresh)).await;
-    let describe = |listed| member(listed, &visits, committed);
+    if depth == Depth::Data {
+        add_hashes(&mut visits).await;
+    }
+    let endpoints = Vec::from_iter(visits.into_iter().map(|it| it.found));
+    let own = Vec::from_iter(
+        endpoints
+            .iter()
+            .filter(|it| endpoints[0].shares_cluster_with(it)),
+    );
+    let describe = |listed| member(listed, &own, committed);
     let mut members = Vec::from_iter(listed.into_iter().map(describe));
     members.sort_by(|a, b| a.name.cmp(&b.name));
-    let status = visits.first().map_or(status, |it| it.status.clone());
-    (Some(Cluster { status, members }), failures)
+    let cluster = Cluster {
+        status: endpoints[0].status.clone(),
+        members,
+        endpoints,
+        silent,
+    };
+    (Some(cluster), failures)
+}
+
+/// Asks the members of each cluster for their hash at the highest revision that all of them have.
+async fn add_hashes(visits: &mut [Visit]) {
+    let can_hash = |it: &Endpoint| {
+        let Status { answer, role, .. } = &it.status;
+        !answer.is_learner
+            && *role != Role::Loading
+            && answer.db_size_in_use_bytes <= MAX_HASHED_BYTES
+    };
+    let common_revision = |own: &Endpoint| {
+        let all = visits.iter().map(|it| &it.found);
+        let peers = Vec::from_iter(all.filter(|it| can_hash(it) && own.shares_cluster_with(it)));
+        let revisions = peers.iter().map(|it| it.status.answer.header.revision);
+        revisions.min().filter(|_| can_hash(own) && peers.len() > 1)
+    };
+    let revisions = Vec::from_iter(visits.iter().map(|it| common_revision(&it.found)));
+    let hashing = visits.iter_mut().zip(revisions);
+    join_all(hashing.map(|(visit, revision)| visit.hash(revision))).await;
 }
 
 /// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
@@ -62,8 +118,11 @@ pub fn may_call(url: &str, given: &[String]) -> bool {
 }
 
 fn is_worth_a_call(url: &str, given: &[String]) -> bool {
-    let is_tried = |endpoint: &String| url == endpoint || url == format!("http://{endpoint}");
-    may_call(url, given) && !given.iter().any(is_tried)
+    may_call(url, given) && !given.iter().any(|endpoint| is_url_of(url, endpoint))
+}
+
+fn is_url_of(url: &str, endpoint: &str) -> bool {
+    url == endpoint || url.strip_prefix("http://") == Some(endpoint)
 }
 
 async fn visit_all(addresses: &[String], options: &ConnectOptions) -> (Vec<Visit>, Vec<Error>) {
@@ -81,12 +140,20 @@ async fn visit_all(addresses: &[String], options: &ConnectOptions) -> (Vec<Visit
     (visits, failures)
 }
 
-fn find(visits: &[Visit], id: u64) -> Option<&Visit> {
-    visits.iter().find(|visit| visit.id() == id)
+/// A learner lists only itself.
+fn members(endpoint: &Endpoint) -> Vec<keystead_client::Member> {
+    endpoint.members.clone().unwrap_or_else(|| {
+        vec![keystead_client::Member {
+            id: endpoint.id(),
+            client_urls: vec![endpoint.address.clone()],
+            is_learner: true,
+            ..Default::default()
+        }]
+    })
 }
 
-fn member(listed: keystead_client::Member, visits: &[Visit], committed: u64) -> Member {
-    let visit = find(visits, listed.id);
+fn member(listed: keystead_client::Member, visits: &[&Endpoint], committed: u64) -> Member {
+    let visit = visits.iter().find(|it| it.id() == listed.id);
     let applied = visit.map(|it| it.status.answer.raft_applied_index);
     Member {
         id: listed.id,
@@ -108,7 +175,7 @@ fn member(listed: keystead_client::Member, visits: &[Visit], committed: u64) -> 
 }
 
 /// Decides about a member that did not answer. This machine may only lack a route to it, so its peers' view counts.
-fn state_by_peers(id: u64, visits: &[Visit]) -> State {
+fn state_by_peers(id: u64, visits: &[&Endpoint]) -> State {
     let remote = format!("{id:x}");
     let is_linked = visits.iter().any(|visit| match &visit.metrics {
         Some(metrics) => metrics
@@ -135,38 +202,33 @@ impl Visit {
         })
         .await?;
         let status = Status::from(client.status().await?);
-        let listed = match status.answer.is_learner {
+        let members = match status.answer.is_learner {
             true => None,
             false => Some(client.members_of_one().await?.members),
         };
-        Ok(Visit {
-            client,
+        let found = Endpoint {
             address: address.to_owned(),
             status,
-            listed,
+            members,
             metrics: metrics(address, options).await,
-        })
-    }
-
-    fn id(&self) -> u64 {
-        self.status.answer.header.member_id
-    }
-
-    fn members(&self) -> Vec<keystead_client::Member> {
-        self.listed.clone().unwrap_or_else(|| {
-            vec![keystead_client::Member {
-                id: self.id(),
-                client_urls: vec![self.address.clone()],
-                is_learner: true,
-                ..Default::default()
-            }]
-        })
+            hash: None,
+        };
+        Ok(Visit { client, found })
     }
 
     async fn refresh(&mut self) {
         if let Ok(status) = self.client.status().await {
-            self.status = status.into();
+            self.found.status = status.into();
         }
+    }
+
+    async fn hash(&mut self, revision: Option<i64>) {
+        let Some(revision) = revision else {
+            return;
+        };
+        // etcd 3.5 does not repeat the revision.
+        let hashed = self.client.hash(revision).await;
+        self.found.hash = hashed.ok().map(|hash| Hash { revision, ..hash });
     }
 }
 

@@ -3,12 +3,12 @@
 
 use keystead_client::Error;
 
-use crate::certificates;
 use crate::cluster::{Cluster, Member, State};
 use crate::finding::Finding;
 use crate::finding::Tone::{Bad, Good, Neutral, Warning};
-use crate::status::{Alarm, Role};
+use crate::status::Role;
 use crate::words::{distinct, duration, list, number, percent};
+use crate::{certificates, comparison};
 
 /// The share of the quota from which the verdict warns.
 const NEARLY_FULL: f64 = 0.8;
@@ -19,9 +19,6 @@ const FAR_BEHIND_ENTRIES: u64 = 5000;
 /// The lag of a standby from which the alert rule of the manual fires.
 const FAR_BEHIND_SECS: f64 = 30.0;
 
-/// The upper half of the member id in the alarms with which a promoted standby stops etcd.
-const FENCE: u64 = 0x6b65_7973;
-
 const STANDBY_STATUS: &str = "keystead standby status";
 const DISARM: &str = "keystead alarm disarm";
 const REGAIN_QUORUM: &str = "An election needs a majority of the voting members. Start those that are down with \
@@ -31,7 +28,8 @@ const REGAIN_QUORUM: &str = "An election needs a majority of the voting members.
 /// The findings at a Unix time, with the worst one first. There is always one.
 pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     let mut problems = Vec::from_iter(disks(cluster));
-    problems.extend(two_primaries(cluster));
+    problems.extend(comparison::findings(&cluster.endpoints, &cluster.silent));
+    problems.extend(two_primaries(cluster).or_else(|| unconfirmed_source(cluster)));
     problems.extend(leadership(cluster));
     problems.extend(alarms(cluster));
     problems.extend(demotion(cluster));
@@ -101,6 +99,16 @@ fn two_primaries(cluster: &Cluster) -> Option<Finding> {
     (cluster.highest("keystead_standby_two_primaries")? > 0.0).then(|| finding.run(STANDBY_STATUS))
 }
 
+fn unconfirmed_source(cluster: &Cluster) -> Option<Finding> {
+    let sentence =
+        "This primary cannot confirm that the cluster in its --standby-of serves no clients.";
+    let advice =
+        "The standby status shows the cause. If that cluster is retired, remove --standby-of.";
+    let finding = Finding::new(Warning, sentence).advise(advice);
+    (cluster.highest("keystead_standby_source_unconfirmed")? > 0.0)
+        .then(|| finding.run(STANDBY_STATUS))
+}
+
 fn leadership(cluster: &Cluster) -> Option<Finding> {
     let knowing = |knows: bool| {
         let fits = move |it: &&Member| {
@@ -126,16 +134,15 @@ fn leadership(cluster: &Cluster) -> Option<Finding> {
 
 fn alarms(cluster: &Cluster) -> Vec<Finding> {
     let alarms = &cluster.status.alarms;
-    let is_fence = |alarm: &Alarm| alarm.member >> 32 == FENCE;
     let mut found = Vec::new();
-    if alarms.iter().any(is_fence) {
+    if cluster.status.is_fenced() {
         let sentence = "A standby has stopped the writes of this cluster in order to take over.";
         let advice = "If it has taken over, stop this cluster. Otherwise run `keystead standby abort` at the standby.";
         found.push(Finding::new(Bad, sentence).advise(advice));
     }
     let corrupt = alarms
         .iter()
-        .filter(|it| it.kind == "CORRUPT" && !is_fence(it));
+        .filter(|it| it.kind == "CORRUPT" && !it.is_fence());
     let names = list(corrupt.map(|alarm| cluster.name_of(alarm.member)));
     if !names.is_empty() {
         let sentence = format!("The data of {names} is corrupt (alarm CORRUPT), so writes fail.");

@@ -1,10 +1,11 @@
 //! Checks the verdict against `verdicts.json`. `server/page/test/verdict.test.js` checks the page's against the same cases.
 //!
 //! A case lists members m1, m2 and so on, of which m1 is asked. Each has the table's `defaults`, then the case's `all`, then
-//! its own fields.
+//! its own fields. A case may also list what the user's `endpoints` report, at the addresses e1, e2 and so on. Only the
+//! command compares those.
 
-use keystead_client::Header;
-use keystead_status::{Cluster, Finding, Member, Metrics, State, findings};
+use keystead_client::{Hash, Header};
+use keystead_status::{Cluster, Endpoint, Finding, Member, Metrics, State, findings};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -23,7 +24,27 @@ struct Case {
     #[serde(default)]
     all: Fields,
     members: Vec<Fields>,
+    #[serde(default)]
+    endpoints: Vec<Reported>,
+    #[serde(default)]
+    silent: Vec<String>,
     findings: Vec<Vec<String>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Reported {
+    cluster: u64,
+    id: u64,
+    /// The name under which the member lists itself.
+    name: String,
+    lists: Option<Vec<u64>>,
+    leader: u64,
+    term: u64,
+    errors: Vec<String>,
+    metrics: Vec<String>,
+    hash: Option<u32>,
+    compacted: i64,
 }
 
 #[derive(Deserialize)]
@@ -73,6 +94,40 @@ fn member(id: u64, facts: Facts) -> Member {
     }
 }
 
+fn endpoint((reported, number): (Reported, u64)) -> Endpoint {
+    let status = keystead_client::Status {
+        header: Header {
+            cluster_id: reported.cluster,
+            member_id: reported.id,
+            revision: 42,
+            ..Header::default()
+        },
+        leader: reported.leader,
+        raft_term: reported.term,
+        errors: reported.errors,
+        ..Default::default()
+    };
+    let listed = |id| keystead_client::Member {
+        id,
+        name: reported.name.clone(),
+        ..Default::default()
+    };
+    Endpoint {
+        address: format!("e{number}"),
+        status: status.into(),
+        members: reported
+            .lists
+            .map(|ids| ids.into_iter().map(listed).collect()),
+        metrics: Some(Metrics::parse(&reported.metrics.join("\n"))),
+        hash: reported.hash.map(|hash| Hash {
+            hash,
+            compact_revision: reported.compacted,
+            revision: 42,
+            ..Hash::default()
+        }),
+    }
+}
+
 fn lines(finding: Finding) -> Vec<String> {
     let first = format!("{}: {}", finding.tone.name(), finding.sentence);
     let lines = [first].into_iter().chain(finding.advice);
@@ -90,7 +145,13 @@ fn the_verdict_is_that_of_the_table() {
         });
         let members = Vec::from_iter(members);
         let status = members[0].status.clone().expect("m1 is up");
-        let found = findings(&Cluster { status, members }, table.now);
+        let cluster = Cluster {
+            status,
+            members,
+            endpoints: case.endpoints.into_iter().zip(1..).map(endpoint).collect(),
+            silent: case.silent,
+        };
+        let found = findings(&cluster, table.now);
         let found = Vec::from_iter(found.into_iter().map(lines));
         assert_eq!(found, case.findings, "{}", case.name);
     }

@@ -98,7 +98,8 @@ impl Ui {
             allows_changes: options.allows_changes,
             lent: lent::describe(&connect),
             deadline: connect.call.deadline,
-            members: Members::new(client.clone(), connect)?,
+            members: Members::new(client.clone(), connect.clone())?,
+            connect,
             client,
         };
         Ok(Ui {

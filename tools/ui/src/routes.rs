@@ -8,9 +8,11 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
-use keystead_client::{Client, Code};
+use keystead_client::{Client, Code, ConnectOptions};
 use keystead_json::handshake;
 use keystead_page::{Context, Lent};
+use keystead_status::{Finding, compare_endpoints};
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::admission::Secret;
@@ -33,6 +35,8 @@ pub(crate) struct Routes {
     /// Fails over between the user's endpoints.
     pub client: Client,
     pub members: Members,
+    /// The options of that client.
+    pub connect: ConnectOptions,
 }
 
 /// The extension of an answer after which the connection is a WebSocket for watches.
@@ -88,9 +92,28 @@ impl Routes {
         }
         match head.method {
             Method::GET if path == "/metrics" => self.members.any_metrics().await,
+            Method::GET if path == "/comparison" => Ok(self.comparison().await),
             Method::POST => self.call(&self.client, path, head, body).await,
             _ => Err(Refusal::not_served()),
         }
+    }
+
+    /// The findings of `keystead status` about the user's endpoints, which the browser does not know.
+    async fn comparison(&self) -> Response<Bytes> {
+        let findings = match self.connect.endpoints.len() {
+            1 => Vec::new(),
+            _ => Box::pin(compare_endpoints(&self.connect)).await,
+        };
+        let describe = |it: Finding| {
+            json!({
+                "tone": it.tone.name(),
+                "sentence": it.sentence,
+                "advice": it.advice.unwrap_or_default(),
+                "commands": it.commands,
+            })
+        };
+        let findings = Value::from_iter(findings.into_iter().map(describe));
+        typed("application/json", findings.to_string().into())
     }
 
     async fn ask_member(

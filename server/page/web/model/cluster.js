@@ -10,6 +10,7 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
 
 /** @import { Context } from "../api/wire.d.ts" */
 /** @import { Source } from "../dom/live.js" */
+/** @import { Finding } from "./finding.d.ts" */
 /** @import { Status } from "./status.js" */
 /**
  * @typedef {object} Member
@@ -30,10 +31,19 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
  * @property {Status} status Of the member that serves the web UI.
  * @property {Member[]} members
  * @property {Metrics | undefined} metrics Of that member too.
+ * @property {Comparison | undefined} [comparison] Only from `keystead ui`.
  * @property {boolean} isComplete False while the first responses are awaited.
  * @property {{ usedBytes: number, fileBytes: number, countedBytes: number, quotaBytes: number }} space Of the fullest
  *   member. The quota is 0 or less if there is none.
  */
+
+/**
+ * What `keystead ui` has found by comparing its endpoints, and when it was last asked.
+ * @typedef {{ findings: Finding[], timeMs: number }} Comparison
+ */
+
+/** A comparison opens a connection to every endpoint. */
+const COMPARISON_POLL_MS = 10_000;
 
 /** Only the metrics of the member that serves the web UI feed its charts, so the others are read less often. */
 const OTHER_METRICS_POLL_MS = 10_000;
@@ -52,6 +62,7 @@ export function clusterSource(context) {
       if (!previous) publish(assemble(status, asked, undefined, false));
       const limited = AbortSignal.any([signal, AbortSignal.timeout(STATUS_TIMEOUT_MS)]);
       const earlier = (/** @type {bigint} */ id) => previous?.members.find((member) => member.id === id);
+      const comparison = context.server === "command" ? compare(previous?.comparison) : undefined;
       const [metrics, ...members] = await Promise.all([
         readMetrics(context.server === "command" ? `../members/${status.member}/` : "../", limited),
         ...asked.map((member) => ask(context, member, earlier(member.id), limited)),
@@ -68,10 +79,27 @@ export function clusterSource(context) {
         const hasRoute = reachesOthers || before === "up" || before === "silent";
         return { ...member, state: hasRoute && state !== "down" ? "silent" : state };
       });
-      return assemble(status, judged, metrics);
+      return { ...assemble(status, judged, metrics), comparison };
     },
     outdated: STATUS_POLL_MS,
   };
+}
+
+/**
+ * A dead endpoint takes seconds to fail, so the findings arrive in the background, and show with the next poll.
+ * @param {Comparison} comparison
+ */
+function compare(comparison = { findings: [], timeMs: 0 }) {
+  if (Date.now() - comparison.timeMs < COMPARISON_POLL_MS) return comparison;
+  comparison.timeMs = Date.now();
+  fetchText("../comparison", undefined)
+    .then((text) => {
+      /** @type {unknown} */
+      const findings = JSON.parse(text);
+      comparison.findings = /** @type {Finding[]} */ (findings);
+    })
+    .catch(() => undefined);
+  return comparison;
 }
 
 /**

@@ -43,6 +43,7 @@ const TONES = ["bad", "warning", "neutral", "good"];
 export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
   const problems = [
     ...disks(cluster),
+    ...(cluster.comparison?.findings ?? []),
     ...twoPrimaries(cluster),
     ...leadership(cluster),
     ...alarms(cluster),
@@ -81,13 +82,21 @@ function allWell({ members, status, isComplete }) {
  * @returns {Generator<Finding>}
  */
 function* twoPrimaries({ members }) {
-  if (!highest(members, "keystead_standby_two_primaries")) return;
-  yield {
-    tone: "bad",
-    sentence: "Split brain: another cluster with the same history accepts writes too.",
-    advice: "Stop or demote one of them. The standby status shows which one has taken over.",
-    commands: STANDBY_STATUS,
-  };
+  if (highest(members, "keystead_standby_two_primaries")) {
+    yield {
+      tone: "bad",
+      sentence: "Split brain: another cluster with the same history accepts writes too.",
+      advice: "Stop or demote one of them. The standby status shows which one has taken over.",
+      commands: STANDBY_STATUS,
+    };
+  } else if (highest(members, "keystead_standby_source_unconfirmed")) {
+    yield {
+      tone: "warning",
+      sentence: "This primary cannot confirm that the cluster in its --standby-of serves no clients.",
+      advice: "The standby status shows the cause. If that cluster is retired, remove --standby-of.",
+      commands: STANDBY_STATUS,
+    };
+  }
 }
 
 /**
