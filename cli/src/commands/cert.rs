@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Subcommand, ValueEnum};
-use keystead_client::{Access, KeyRange, Permission};
+use keystead_client::relay::client_among;
+use keystead_client::{Access, Client, ConnectOptions, KeyRange, Permission};
 use keystead_setup::{
-    ClusterFolder, Error, Host, Joining, NewUser, Renewal, Revoked, RotationStep, certificates,
+    Changed, ClusterFolder, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked, RotationStep,
+    certificates,
 };
-use keystead_status::{Member, Report, Role, State, Status};
+use keystead_status::{Member, Report, Role, State, Status, split_brain};
 use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -22,6 +24,8 @@ use crate::terminal::report;
 
 /// The default time limit of a call. It leaves time to pass over the endpoints of dead members.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long each endpoint may take when they are compared. Those of dead members take all of it.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Adds users and members to a cluster created by `keystead init`, and renews and revokes its certificates
 #[derive(Subcommand)]
@@ -69,6 +73,34 @@ pub enum Cert {
         /// First remove the member with this name or id
         #[arg(long, value_name = "MEMBER")]
         replace: Option<String>,
+        /// The site whose cluster it joins [default: that of --replace, or else admin]
+        #[arg(long, value_name = "SITE")]
+        site: Option<String>,
+        #[command(flatten)]
+        validity: ValidityOption,
+    },
+    /// Creates a standby cluster at another site, and adds its endpoints to the users' profiles
+    #[command(
+        after_help = "Example: keystead cert standby cluster dr 10.0.0.11 10.0.0.12 10.0.0.13"
+    )]
+    Standby {
+        /// The directory created by `keystead init`
+        folder: PathBuf,
+        /// The name of the site and of its administrator's profile. The site of `keystead init` is admin
+        site: String,
+        /// The name or address of each member's host, as [NAME=]HOST[:PORT]
+        #[arg(
+            value_name = "HOST",
+            value_delimiter = ',',
+            required_unless_present = "remove"
+        )]
+        hosts: Vec<Host>,
+        /// Rebuild an existing site as a standby with new, empty members, and revoke its old members
+        #[arg(long)]
+        replace: bool,
+        /// Remove the site, and revoke its members
+        #[arg(long, conflicts_with_all = ["hosts", "replace"])]
+        remove: bool,
         #[command(flatten)]
         validity: ValidityOption,
     },
@@ -160,15 +192,33 @@ impl Cert {
                 folder,
                 host,
                 replace,
+                site,
                 validity,
             } => {
-                let joining = |is_primary| Joining {
+                let joining = Joining {
+                    site: site_to_join(&folder, site, replace.as_deref())?,
                     host,
                     replaces: replace,
-                    is_primary,
+                    primary: None,
                     validity: validity.or_default(),
                 };
                 add_member(&folder, joining, globals, &printer).await
+            }
+            Cert::Standby {
+                folder,
+                site,
+                hosts,
+                replace,
+                remove,
+                validity,
+            } => {
+                let site = NewSite {
+                    name: site,
+                    hosts,
+                    replaces: replace,
+                    validity: validity.or_default(),
+                };
+                change_site(&folder, site, remove, globals, &printer).await
             }
             Cert::Admin { folder, validity } => {
                 let profile = ClusterFolder::open(&folder)?.reissue_admin(validity.or_default())?;
@@ -224,7 +274,7 @@ async fn add_user(
     printer: &Printer,
 ) -> Result<()> {
     let folder = ClusterFolder::open(path)?;
-    let client = administrator(path, globals).await?.client;
+    let client = of_all_sites(&folder, &administrator(path, globals).await?.client)?;
     let (name, is_for_gateway) = (user.name.clone(), user.is_for_gateway);
     let profile = folder.add_user(&client, user).await?;
     printer.line(&format!(
@@ -247,32 +297,131 @@ async fn add_user(
     Ok(())
 }
 
+fn site_to_join(path: &Path, site: Option<String>, replaced: Option<&str>) -> Result<String> {
+    let folder = ClusterFolder::open(path)?;
+    match site {
+        Some(site) if !folder.sites()?.contains(&site) => Err(Error::NoSite(site).into()),
+        Some(site) => Ok(site),
+        None => Ok(folder.site_of(replaced)?),
+    }
+}
+
 async fn add_member(
     path: &Path,
-    joining: impl FnOnce(bool) -> Joining,
+    mut joining: Joining,
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
     let folder = ClusterFolder::open(path)?;
-    let client = administrator(path, globals).await?.client;
-    let joining = joining(Status::from(client.status().await?).role == Role::Primary);
-    let (is_primary, replaced) = (joining.is_primary, joining.replaces.clone());
+    let context = administrator(path, globals).await?;
+    let has_standby = folder.sites()?.len() > 1;
+    let mut options = context.options.clone();
+    if has_standby && context.has_profile_endpoints {
+        options.endpoints = folder.endpoints_of(&joining.site)?;
+    }
+    let client = client_among(&context.client, options.endpoints.clone())?;
+    refuse_split_brain(options).await?;
+    let is_primary = Status::from(client.status().await?).role == Role::Primary;
+    joining.primary = match (is_primary, has_standby) {
+        (true, _) => Some(client.clone()),
+        (false, true) => Some(client_among(
+            &client,
+            folder.endpoints_except(&joining.site)?,
+        )?),
+        (false, false) => None,
+    };
+    let (can_revoke, replaced) = (joining.primary.is_some(), joining.replaces.clone());
     let place = replaced
         .as_ref()
-        .map_or_else(String::new, |old| format!(" in the place of {old}"));
-    let member = folder.add_member(&client, joining).await?;
-    if let Some(old) = replaced.filter(|_| !is_primary) {
+        .map_or_else(String::new, |old| format!(" in place of {old}"));
+    let changed = folder.add_member(&client, joining).await?;
+    if let Some(old) = replaced.filter(|_| !can_revoke) {
         report(&format!(
             "Warning: the certificate of {old} stays valid, because a standby cannot store a revocation."
         ));
     }
+    let names = changed.added.iter().map(|it| it.name.as_str());
     printer.line(&format!(
-        "Added the learner {}{place}. It is promoted to a voting member when it has caught up.\n{}\
-         The profiles in {} now include its endpoint. Copy their `endpoints` files to the clients that use them.",
-        member.name,
-        start_commands(std::slice::from_ref(&member)),
-        path.display(),
+        "Added the learner {}{place}. It is promoted to a voting member when it has caught up.\n{}",
+        String::from_iter(names),
+        next_steps(path, &changed),
     ))
+}
+
+/// After a forced recovery, the dropped members may still run as a cluster. A change must not go to that one by chance.
+async fn refuse_split_brain(mut options: ConnectOptions) -> Result<()> {
+    (options.wait_for_server, options.call.deadline) = (false, COMPARISON_TIMEOUT);
+    options.dial_timeout = COMPARISON_TIMEOUT;
+    let Some(finding) = split_brain(&options).await else {
+        return Ok(());
+    };
+    let message = format!(
+        "{} Nothing was changed; `keystead status` lists them",
+        finding.sentence
+    );
+    Err(CommandError::new(Exit::Error, message))
+}
+
+async fn change_site(
+    path: &Path,
+    site: NewSite,
+    remove: bool,
+    globals: GlobalOptions,
+    printer: &Printer,
+) -> Result<()> {
+    let (folder, name) = (ClusterFolder::open(path)?, site.name.clone());
+    let others = folder.endpoints_except(&name)?;
+    if others.is_empty() {
+        return Err(Error::LastSite(name).into());
+    }
+    let primary = client_among(&administrator(path, globals).await?.client, others)?;
+    let (done, changed) = if remove {
+        let changed = folder.remove_site(&primary, &name, site.validity).await?;
+        (
+            format!("Removed the site {name}. Stop its members."),
+            changed,
+        )
+    } else {
+        let profile = quoted(&path.join(&name));
+        let done = format!("Created the standby {name}. Manage it with the profile {profile}.");
+        (done, folder.add_site(&primary, site).await?)
+    };
+    let added = changed.added.iter().map(|it| it.folder.to_string_lossy());
+    let updated = changed.updated.iter().map(|it| it.to_string_lossy());
+    let json = json!({ "added": Vec::from_iter(added), "updated": Vec::from_iter(updated) });
+    printer.text_or_json(&format!("{done}\n{}", next_steps(path, &changed)), &json)
+}
+
+/// What to copy and to start after a change of the members.
+fn next_steps(path: &Path, changed: &Changed) -> String {
+    let mut text = match changed.added.is_empty() {
+        true => String::new(),
+        false => start_commands(&changed.added),
+    };
+    if !changed.updated.is_empty() {
+        text += &format!(
+            "Copy these changed files to their members, which read them at their next start:{}\n",
+            file_list(&changed.updated, "*")
+        );
+    }
+    let path = quoted(path);
+    text + &format!(
+        "Copy the `endpoints` files of the profiles in {path} to the clients that use them."
+    )
+}
+
+/// A client that finds the primary among all sites of the directory.
+fn of_all_sites(folder: &ClusterFolder, admin: &Client) -> Result<Client> {
+    let (sites, mut endpoints) = (folder.sites()?, admin.endpoints().to_vec());
+    if sites.len() < 2 {
+        return Ok(admin.clone());
+    }
+    for site in sites {
+        let mut more = folder.endpoints_of(&site)?;
+        more.retain(|it| !endpoints.contains(it));
+        endpoints.extend(more);
+    }
+    Ok(client_among(admin, endpoints)?)
 }
 
 async fn revoke(
@@ -290,9 +439,17 @@ async fn revoke(
         ..
     } = administrator(path, globals).await?;
     options.wait_for_server = false;
-    let cluster = Report::of(&options).await?.cluster;
-    let members = cluster.as_ref().map_or(&[][..], |it| &it.members);
-    if !force && costs_quorum(members, names) {
+    let client = of_all_sites(&folder, &client)?;
+    let (sites, mut clusters) = (folder.sites()?, Vec::new());
+    if sites.len() < 2 {
+        clusters.extend(Report::of(&options).await?.cluster);
+    } else {
+        for site in sites {
+            options.endpoints = folder.endpoints_of(&site)?;
+            clusters.extend(Report::of(&options).await?.cluster);
+        }
+    }
+    if !force && clusters.iter().any(|it| costs_quorum(&it.members, names)) {
         let message = "the other running members do not form a quorum, so nothing was revoked; start those that are down and \
                        revoke one member at a time, or add --force";
         return Err(CommandError::new(Exit::Error, message));
@@ -301,7 +458,14 @@ async fn revoke(
         [] => folder.revoke_again(&client).await?,
         names => folder.revoke(&client, names, which).await?,
     };
-    if let Some(old) = members.iter().find(|it| it.ignores_revocations()) {
+    for profile in folder.reissue_site_profiles()? {
+        report(&format!(
+            "The profile {} is also one of root, so it has a new key now. Copy it to where it is used.",
+            quoted(&profile)
+        ));
+    }
+    let mut members = clusters.iter().flat_map(|it| &it.members);
+    if let Some(old) = members.find(|it| it.ignores_revocations()) {
         let message = format!(
             "the revocation is stored, but the member {:?} runs a release that ignores it; upgrade all members",
             old.name

@@ -3,6 +3,8 @@
 mod access;
 mod caller;
 mod certificates;
+mod members;
 mod methods;
 mod secrets;
 mod site;
+mod standbys;

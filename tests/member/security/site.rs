@@ -47,6 +47,25 @@ impl Site {
         site
     }
 
+    /// Finds ports for the members up to this number.
+    pub(super) fn reserve(&mut self, number: usize) {
+        self.ports.resize_with(number, three_free_ports);
+    }
+
+    /// Repeats a command until it prints `text`, whether it succeeds or not.
+    pub(super) async fn until_printed(&self, words: &str, text: &str) {
+        let mut last = String::new();
+        eventually(&format!("`{words}` to print {text:?}"), async || {
+            let (Ok(printed) | Err(printed)) = self.try_run(words);
+            if printed != last {
+                println!("{words}: {printed}");
+                last = printed;
+            }
+            last.contains(text).then_some(())
+        })
+        .await;
+    }
+
     pub(super) fn host(&self, number: usize) -> String {
         format!("127.0.0.1:{}", self.ports[number - 1])
     }

@@ -60,7 +60,7 @@ const COMMANDS: &[(Prints, &str)] = &[
     (Json, "backup verify backup"), (Nothing, "backup restore backup --data-dir replayed"), (Failure, "recover --data-dir replayed"),
     (Json, "init cluster 127.0.0.1:1"), (Json, "cert list cluster"), (Json, "cert renew cluster"),
     (Json, "cert rotate-ca cluster prepare"), (Failure, "cert admin cluster"), (Failure, "cert revoke none ann"),
-    (Failure, "cert user none ann"), (Failure, "cert member none 127.0.0.1"),
+    (Failure, "cert user none ann"), (Failure, "cert member none 127.0.0.1"), (Failure, "cert standby none dr 127.0.0.1"),
     (EtcdctlJson, "alarm list"), (EtcdctlJson, "alarm disarm"), (EtcdctlText, "defrag"), (EtcdctlText, "compaction 2"),
     (Failure, "check perf --prefix k"), (Failure, "make-mirror"),
     (Failure, "downgrade validate 1.0"), (Failure, "downgrade enable 1.0"), (EtcdctlJson, "downgrade cancel"),

@@ -37,6 +37,8 @@ pub(crate) struct Authority {
     certificate: String,
     /// During a rotation, the certificate of its successor or predecessor, in PEM.
     pub(crate) others: Vec<String>,
+    /// The certificates of unrelated CAs that the administrator has added to its file, in PEM.
+    foreign: Vec<String>,
 }
 
 /// To whom a certificate is issued. `keystead_tls::Holder` reads it back.
@@ -84,9 +86,7 @@ impl Authority {
         let key = KeyPair::from_pem(&files::read(key_file)?);
         let key = key.map_err(|error| Error::damaged(key_file, error))?;
         let (mut own, mut others) = (None, Vec::new());
-        let text = files::read(certificate_file)?;
-        let blocks = text.trim().split_inclusive(END_OF_CERTIFICATE);
-        for certificate in blocks.map(|block| format!("{}\n", block.trim())) {
+        for certificate in blocks(&files::read(certificate_file)?) {
             let name = with_parsed(certificate_file, &certificate, |parsed| {
                 let is_own = parsed.public_key().raw == key.subject_public_key_info();
                 Ok(is_own.then(|| common_name(parsed)))
@@ -98,25 +98,53 @@ impl Authority {
         }
         let foreign = || Error::damaged(key_file, "the key belongs to a different CA");
         let (name, certificate) = own.ok_or_else(foreign)?;
-        Ok(Authority {
+        let mut authority = Authority {
             name,
             key,
             certificate,
-            others,
-        })
+            others: Vec::new(),
+            foreign: Vec::new(),
+        };
+        let (foreign, others): (Vec<_>, Vec<_>) =
+            others.into_iter().partition(|it| authority.is_foreign(it));
+        (authority.foreign, authority.others) = (foreign, others);
+        Ok(authority)
     }
 
     /// The same authority with new dates. Its name and key stay, so its old and new certificate accept the same others.
     pub(crate) fn renewed(self) -> Result<Authority> {
         Ok(Authority {
             others: self.others,
+            foreign: self.foreign,
             ..Authority::self_signed(self.name, self.key)?
         })
     }
 
     /// The certificates that members and clients must trust, in PEM.
     pub(crate) fn bundle(&self) -> String {
-        self.certificate.clone() + &self.others.concat()
+        self.certificate.clone() + &self.others.concat() + &self.foreign.concat()
+    }
+
+    /// The bundle, followed by the unrelated CAs in `file`, such as that of another cluster or of etcd.
+    pub(crate) fn bundle_keeping(&self, file: &Path) -> Result<String> {
+        let mut bundle = self.bundle();
+        if file.try_exists().map_err(Error::at(file))? {
+            for certificate in blocks(&files::read(file)?) {
+                if self.is_foreign(&certificate) && !bundle.contains(&certificate) {
+                    bundle += &certificate;
+                }
+            }
+        }
+        Ok(bundle)
+    }
+
+    /// Whether `pem` is a certificate, and neither this authority's nor that of its predecessor or successor.
+    fn is_foreign(&self, pem: &str) -> bool {
+        let name = with_parsed(Path::new(""), pem, |it| Ok(common_name(it)));
+        name.is_ok_and(|name| {
+            let is_kin = CaName::parse(&name).is_some_and(|it| Some(it) == self.ca_name());
+            name != self.name && !is_kin
+        })
     }
 
     /// None if `keystead init` has not named this authority.
@@ -191,6 +219,7 @@ impl Authority {
             key,
             certificate,
             others: Vec::new(),
+            foreign: Vec::new(),
         })
     }
 
@@ -281,6 +310,12 @@ fn with_parsed<T>(
 ) -> Result<T> {
     let block = first_block(file, pem)?;
     read(&block.parse_x509().map_err(|_| no_certificate(file))?)
+}
+
+/// The certificates of a bundle, each with the text before it.
+fn blocks(bundle: &str) -> Vec<String> {
+    let blocks = bundle.trim().split_inclusive(END_OF_CERTIFICATE);
+    blocks.map(|block| format!("{}\n", block.trim())).collect()
 }
 
 fn first_block(file: &Path, pem: &str) -> Result<Pem> {

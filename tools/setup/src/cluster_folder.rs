@@ -1,6 +1,6 @@
 //! Creates and opens a cluster directory, and creates the directories of members and users in it.
 
-use std::fs::DirBuilder;
+use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,15 +9,17 @@ use keystead_client::profile;
 use keystead_tls::{CaKind, CaName, Revocation};
 
 use crate::authority::{Authority, Subject, Usage, random_id};
-use crate::configuration::{self, CONFIGURATION, InitialCluster, SETTINGS};
+use crate::configuration::{self, CONFIGURATION, Configuration, InitialCluster, SETTINGS, SITE};
 use crate::error::{Error, Result};
 use crate::files::{self, Contents};
-use crate::host::{ADMIN, AUTHORITY, Host};
+use crate::host::{ADMIN, AUTHORITY, Host, REMOVED};
 
 pub(crate) const CLIENT_CA: &str = profile::AUTHORITY;
 pub(crate) const PEER_CA: &str = "peer-ca.crt";
 pub(crate) const SERVER_CERTIFICATE: &str = "server.crt";
 pub(crate) const PEER_CERTIFICATE: &str = "peer.crt";
+/// The certificate with which a member calls the other sites.
+pub(crate) const REPLICATION_CERTIFICATE: &str = "replication.crt";
 pub(crate) const CLIENT_CA_KEY: &str = "ca.key";
 pub(crate) const PEER_CA_KEY: &str = "peer-ca.key";
 /// The user and the role that may do everything.
@@ -41,6 +43,8 @@ pub struct NewMember {
     pub host: Host,
     /// The member's directory.
     pub folder: PathBuf,
+    /// The name of the administrator's profile for its cluster.
+    pub site: String,
 }
 
 impl ClusterFolder {
@@ -49,7 +53,7 @@ impl ClusterFolder {
     /// # Errors
     /// After [`Error::File`] the directory may be partially written. After any other error nothing was written.
     pub fn create(path: &Path, hosts: &[Host], validity: Duration) -> Result<Vec<NewMember>> {
-        let members = founders(path, hosts)?;
+        let members = founders(path, hosts, ADMIN, 1)?;
         if path.exists() && !files::entries(path)?.is_empty() {
             return Err(Error::Exists(path.to_owned()));
         }
@@ -84,7 +88,7 @@ impl ClusterFolder {
         for member in &members {
             folders.push((
                 member.folder.clone(),
-                folder.member(member, generation, &cluster, validity)?,
+                folder.member(member, generation, &cluster, None, validity)?,
             ));
         }
         let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
@@ -130,6 +134,37 @@ impl ClusterFolder {
         Ok(folders)
     }
 
+    /// The directories of all members, with their configurations.
+    pub(crate) fn members(&self) -> Result<Vec<(PathBuf, Configuration)>> {
+        let folders = self.folders_with(CONFIGURATION)?.into_iter();
+        folders
+            .map(|it| Ok((it.clone(), Configuration::read(&it)?)))
+            .collect()
+    }
+
+    /// The number of the next member of a site. It follows those of all directories, and of the `listed` names.
+    pub(crate) fn next_number(&self, site: &str, listed: &[String]) -> Result<u64> {
+        let folders = files::entries(&self.path)?;
+        let names = folders
+            .iter()
+            .map(|it| name_of(it))
+            .chain(listed.iter().cloned());
+        let number = |name: String| name.strip_prefix(&prefix(site))?.parse::<u32>().ok();
+        Ok(u64::from(names.filter_map(number).max().unwrap_or(0)) + 1)
+    }
+
+    /// Moves a directory to where renewals do not find it. It is not deleted, because it may hold data.
+    pub(crate) fn put_away(&self, folder: &Path) -> Result<()> {
+        let removed = self.path.join(REMOVED);
+        fs::create_dir_all(&removed).map_err(Error::at(&removed))?;
+        let mut place = removed.join(name_of(folder));
+        while place.exists() {
+            place.as_mut_os_string().push("+");
+        }
+        fs::rename(folder, place).map_err(Error::at(folder))
+    }
+
+    /// A new profile trusts the same CAs as the administrator's.
     pub(crate) fn profile(
         &self,
         user: Subject<'_>,
@@ -139,19 +174,22 @@ impl ClusterFolder {
         let issued = self
             .clients
             .issue(user, Vec::new(), Usage::User, validity)?;
+        let trusted = ClusterFolder::admin(&self.path).join(CLIENT_CA);
         Ok(vec![
             (profile::ENDPOINTS, endpoints_file(endpoints)),
-            (CLIENT_CA, self.clients.bundle()),
+            (CLIENT_CA, self.clients.bundle_keeping(&trusted)?),
             (profile::CERTIFICATE, issued.certificate),
             (profile::KEY, issued.key),
         ])
     }
 
+    /// A new member trusts the same CAs as the member in the directory `model`.
     pub(crate) fn member(
         &self,
         member: &NewMember,
         generation: u64,
         cluster: &InitialCluster,
+        model: Option<&Path>,
         validity: Duration,
     ) -> Result<Contents> {
         let NewMember { name, host, .. } = member;
@@ -167,15 +205,23 @@ impl ClusterFolder {
         let peer = self
             .peers
             .issue(subject, peer_hosts, Usage::Peer, validity)?;
-        Ok(vec![
+        let bundle = |authority: &Authority, file: &str| match model {
+            Some(model) => authority.bundle_keeping(&model.join(file)),
+            None => Ok(authority.bundle()),
+        };
+        let mut contents = vec![
             (CONFIGURATION, configuration::text(name, host, cluster)),
-            (CLIENT_CA, self.clients.bundle()),
+            (CLIENT_CA, bundle(&self.clients, CLIENT_CA)?),
             (SERVER_CERTIFICATE, server.certificate),
             ("server.key", server.key),
-            (PEER_CA, self.peers.bundle()),
+            (PEER_CA, bundle(&self.peers, PEER_CA)?),
             (PEER_CERTIFICATE, peer.certificate),
             ("peer.key", peer.key),
-        ])
+        ];
+        if member.site != ADMIN {
+            contents.push((SITE, format!("{}\n", member.site)));
+        }
+        Ok(contents)
     }
 
     fn authorities(&self) -> Contents {
@@ -192,11 +238,31 @@ pub(crate) fn endpoints_file(endpoints: &[String]) -> String {
     endpoints.iter().map(|url| format!("{url}\n")).collect()
 }
 
-/// Names the members of a new cluster, and checks that they can run together.
-fn founders(path: &Path, hosts: &[Host]) -> Result<Vec<NewMember>> {
+/// The name of the member or profile in a directory.
+pub(crate) fn name_of(folder: &Path) -> String {
+    let name = folder.file_name().unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
+
+/// What precedes the number in the default name of a member of a site.
+pub(crate) fn prefix(site: &str) -> String {
+    match site {
+        ADMIN => "m".to_owned(),
+        site => format!("{site}-"),
+    }
+}
+
+/// Names the members of a new cluster from the number `first` on, and checks that they can run together.
+pub(crate) fn founders(
+    path: &Path,
+    hosts: &[Host],
+    site: &str,
+    first: u64,
+) -> Result<Vec<NewMember>> {
     let mut members: Vec<NewMember> = Vec::new();
-    for (number, host) in (1..).zip(hosts) {
-        let name = host.member.clone().unwrap_or_else(|| format!("m{number}"));
+    for (number, host) in (first..).zip(hosts) {
+        let name = host.member.clone();
+        let name = name.unwrap_or_else(|| format!("{}{number}", prefix(site)));
         if members.iter().any(|other| other.name == name) {
             return Err(Error::SameName(name));
         }
@@ -212,6 +278,7 @@ fn founders(path: &Path, hosts: &[Host]) -> Result<Vec<NewMember>> {
         members.push(NewMember {
             folder: path.join(&name),
             host: host.clone(),
+            site: site.to_owned(),
             name,
         });
     }

@@ -6,10 +6,16 @@ use serde::Deserialize;
 
 use crate::error::{Error, Result};
 use crate::files;
-use crate::host::Host;
+use crate::host::{ADMIN, Host};
 
 /// The name of the configuration file in a member's directory.
 pub const CONFIGURATION: &str = "keystead.yaml";
+
+/// The file in a member's directory that has the name of its site. The members of `keystead init` have none.
+pub(crate) const SITE: &str = "site";
+
+/// A key that must act only once, on one member.
+const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
 
 /// The settings of a new cluster.
 pub(crate) const SETTINGS: &str = include_str!("settings.yaml");
@@ -37,6 +43,11 @@ pub(crate) struct Configuration {
     /// Absent means on.
     #[serde(rename = "enable-grpc-gateway")]
     pub(crate) gateway: Option<yaml_serde::Value>,
+    #[serde(rename = "standby-of")]
+    pub(crate) source: Option<String>,
+    /// The name of the administrator's profile for the member's cluster.
+    #[serde(skip)]
+    pub(crate) site: String,
     /// The file without the member's own keys, with all edits and comments.
     #[serde(skip)]
     pub(crate) settings: String,
@@ -48,8 +59,18 @@ impl Configuration {
         let text = files::read(&file)?;
         let read: Configuration =
             yaml_serde::from_str(&text).map_err(|error| Error::damaged(&file, error))?;
-        let settings = without_own_keys(&text);
-        Ok(Configuration { settings, ..read })
+        let dropped = OWN_KEYS.into_iter().chain([FORCE_NEW_CLUSTER, "---"]);
+        let settings = edited(&text, &Vec::from_iter(dropped.map(|key| (key, None))));
+        let site = member_folder.join(SITE);
+        let site = match site.exists() {
+            true => files::read(&site)?.trim().to_owned(),
+            false => ADMIN.to_owned(),
+        };
+        Ok(Configuration {
+            site,
+            settings,
+            ..read
+        })
     }
 }
 
@@ -61,10 +82,23 @@ pub(crate) struct InitialCluster {
     pub(crate) settings: String,
 }
 
+/// A key of the file, and its new value. None removes the key.
+pub(crate) type Entry = (&'static str, Option<String>);
+
+impl InitialCluster {
+    pub(crate) fn entries(&self) -> [Entry; 2] {
+        let members = self.members.iter();
+        let members = Vec::from_iter(members.map(|(name, url)| format!("{name}={url}")));
+        let state = if self.is_running { "existing" } else { "new" };
+        [
+            ("initial-cluster", Some(members.join(","))),
+            ("initial-cluster-state", Some(state.to_owned())),
+        ]
+    }
+}
+
 /// Writes the text of a member's file.
 pub(crate) fn text(name: &str, host: &Host, cluster: &InitialCluster) -> String {
-    let members = cluster.members.iter();
-    let members = Vec::from_iter(members.map(|(name, url)| format!("{name}={url}")));
     let [clients, peers, metrics] = host.listen_urls();
     let values = [
         name.to_owned(),
@@ -74,29 +108,49 @@ pub(crate) fn text(name: &str, host: &Host, cluster: &InitialCluster) -> String 
         peers,
         metrics,
         host.client_url(),
-        members.join(","),
-        if cluster.is_running {
-            "existing"
-        } else {
-            "new"
-        }
-        .to_owned(),
     ];
+    let values = values.into_iter();
+    let values = values.chain(cluster.entries().into_iter().filter_map(|(_, value)| value));
     let lines = OWN_KEYS.iter().zip(values);
-    let lines = lines.map(|(key, value)| format!("{key}: '{}'\n", value.replace('\'', "''")));
+    let lines = lines.map(|(key, value)| line(key, &value));
     lines.chain([cluster.settings.clone()]).collect()
 }
 
-/// An entry goes on until the next line that is not indented.
-fn without_own_keys(text: &str) -> String {
-    let mut is_own = false;
-    let kept = text.lines().filter(|line| {
-        if !line.starts_with([' ', '\t']) {
-            let key = line.split(':').next().unwrap_or_default();
+/// Changes entries of a member's file, and keeps all else. Returns whether the file has changed.
+pub(crate) fn edit(member_folder: &Path, entries: &[Entry]) -> Result<bool> {
+    let file = member_folder.join(CONFIGURATION);
+    let old = files::read(&file)?;
+    let new = edited(&old, entries);
+    let is_changed = !new.lines().eq(old.lines());
+    if is_changed {
+        files::replace(&file, &new)?;
+    }
+    Ok(is_changed)
+}
+
+/// Replaces entries in their places, and appends those that the text lacks. An entry goes on until the next line that is
+/// not indented.
+pub(crate) fn edited(text: &str, entries: &[Entry]) -> String {
+    let mut unwritten = Vec::from_iter(entries);
+    let (mut edited, mut is_replaced) = (String::new(), false);
+    let written = |(key, value): &Entry| value.as_ref().map(|value| line(key, value));
+    for old in text.lines() {
+        if !old.starts_with([' ', '\t']) {
+            let key = old.split(':').next().unwrap_or_default();
             let key = key.trim().trim_matches(['"', '\'']).to_lowercase();
-            is_own = OWN_KEYS.contains(&key.as_str()) || key == "---";
+            is_replaced = entries.iter().any(|it| it.0 == key);
+            if let Some(index) = unwritten.iter().position(|it| it.0 == key) {
+                edited.extend(written(unwritten.remove(index)));
+            }
         }
-        !is_own
-    });
-    kept.map(|line| format!("{line}\n")).collect()
+        if !is_replaced {
+            edited.extend([old, "\n"]);
+        }
+    }
+    edited.extend(unwritten.into_iter().filter_map(written));
+    edited
+}
+
+fn line(key: &str, value: &str) -> String {
+    format!("{key}: '{}'\n", value.replace('\'', "''"))
 }

@@ -73,6 +73,27 @@ pub enum Error {
         "the learner {0} is still joining; start it and wait until it is promoted, or add `--replace {0}`"
     )]
     OtherLearner(String),
+    /// The name of a new standby is that of a site.
+    #[error(
+        "the site {0} exists; if its cluster is lost or must start again without data, add --replace"
+    )]
+    SiteExists(String),
+    /// No member's directory belongs to this site.
+    #[error(
+        "there is no site {0}; a site has the name of its administrator's profile, such as admin"
+    )]
+    NoSite(String),
+    /// A standby would have no source.
+    #[error(
+        "the directory has no members outside the site {0}, so there is no cluster for a standby to follow"
+    )]
+    LastSite(String),
+    /// A member follows a cluster that is not in the directory.
+    #[error(
+        "{} has a `standby-of` of its own; finish that migration, and remove the `standby-` keys from all members",
+        .0.display()
+    )]
+    OtherSource(PathBuf),
     /// A role to grant does not exist.
     #[error("there is no role {0}; `keystead role add` creates it")]
     NoRole(String),

@@ -7,6 +7,9 @@
 //!   admin/       endpoints ca.crt client.crt client.key           a profile; there is one for each user
 //!   m1/          keystead.yaml ca.crt server.crt server.key       one for each member
 //!                peer-ca.crt peer.crt peer.key
+//!   dr/          like admin/, with the endpoints of a standby     one for each further site
+//!   dr-1/        like m1/, and site                               with a standby, every member also has
+//!                                                                 replication.crt and replication.key
 //!   removed/     the directories of members that were replaced
 //! ```
 //!
@@ -24,6 +27,8 @@ mod membership;
 mod renewal;
 mod revocation;
 mod rotation;
+mod sites;
+mod standby;
 #[cfg(test)]
 mod tests;
 mod users;
@@ -37,4 +42,5 @@ pub use membership::Joining;
 pub use renewal::{Renewal, certificates};
 pub use revocation::Revoked;
 pub use rotation::RotationStep;
+pub use standby::{Changed, NewSite};
 pub use users::NewUser;

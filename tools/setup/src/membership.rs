@@ -3,19 +3,18 @@
 //! All that can be refused is checked before the old member is removed. Each later step is skipped if it was done, so an
 //! interrupted call can be repeated.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use keystead_client::{Client, Member, profile};
-use keystead_tls::CaKind;
+use keystead_client::{Client, Member};
 
 use crate::authority::check_validity;
-use crate::cluster_folder::{ClusterFolder, NewMember, endpoints_file};
-use crate::configuration::{CONFIGURATION, Configuration, InitialCluster, SETTINGS};
+use crate::cluster_folder::{ClusterFolder, NewMember, name_of, prefix};
+use crate::configuration::{self, Configuration, InitialCluster, SETTINGS};
 use crate::error::{Error, Result};
 use crate::files;
-use crate::host::{Host, REMOVED};
+use crate::host::{Host, REMOVED, checked_name};
+use crate::standby::Changed;
 
 /// How long a change is repeated while the cluster calls itself unhealthy. It does so for 5 s after a member connects,
 /// and for a moment after one has died.
@@ -28,8 +27,10 @@ pub struct Joining {
     pub host: Host,
     /// The name or the id of the member that it replaces.
     pub replaces: Option<String>,
-    /// Whether the cluster is a primary. A standby cannot store revocations.
-    pub is_primary: bool,
+    /// The site whose cluster it joins.
+    pub site: String,
+    /// A client of the primary, which stores the revocations. None for a standby whose source is not in this directory.
+    pub primary: Option<Client>,
     /// How long its certificates are valid.
     pub validity: Duration,
 }
@@ -41,74 +42,104 @@ struct Known {
 }
 
 impl ClusterFolder {
-    /// Removes the replaced member and revokes its certificate, adds the new one as a learner, writes its directory,
-    /// and updates the endpoints of all profiles. The learner requests its own promotion.
+    /// Removes the replaced member and revokes its certificates, adds the new one as a learner, and writes its
+    /// directory. Then it updates the other members' configurations and the profiles. The learner requests its own
+    /// promotion.
     ///
     /// # Errors
     /// After [`Error::Cluster`] or [`Error::File`], the old member may be removed. Repeat the call.
-    pub async fn add_member(&self, client: &Client, joining: Joining) -> Result<NewMember> {
-        let validity = check_validity(joining.validity)?;
-        let mut others = self.known(client.members().await?.members)?;
+    pub async fn add_member(&self, client: &Client, joining: Joining) -> Result<Changed> {
+        let (validity, site) = (check_validity(joining.validity)?, joining.site);
+        let mut others = self.known(&site, client.members().await?.members)?;
+        let mut old_urls = Vec::from_iter(others.iter().flat_map(Known::client_urls));
+        old_urls.extend(
+            others
+                .iter()
+                .flat_map(|it| &it.folder)
+                .map(|(_, it)| it.client_url.clone()),
+        );
+        let number = self.next_number(&site, &Vec::from_iter(others.iter().map(Known::name)))?;
         let name = joining.host.member.clone();
-        let name = name.unwrap_or_else(|| self.free_name(&others));
-        let old = joining.replaces.map(|old| take(&mut others, old));
-        let old = old.transpose()?;
+        let name = name.unwrap_or_else(|| format!("{}{number}", prefix(&site)));
+        let old = match &joining.replaces {
+            Some(old) => self.take(&mut others, old)?,
+            None => None,
+        };
         let new = NewMember {
             folder: self.path.join(&name),
             host: joining.host,
+            site: site.clone(),
             name,
         };
         let old_folder = old.as_ref().and_then(Known::path);
         if old_folder != Some(&new.folder) {
             files::refuse_existing(&new.folder)?;
         }
+        restore_addresses(client, &mut others).await?;
         let is_added = check_room(&others, &new)?;
         // A member that has left may have had older settings than those that remain.
-        let models = old
+        let (listed, left): (Vec<_>, Vec<_>) = old
             .iter()
-            .chain(others.iter().filter(|it| it.listed.is_some()));
-        let model = models.filter_map(|it| it.folder.as_ref()).next();
+            .chain(&others)
+            .partition(|it| it.listed.is_some());
+        let model = listed
+            .into_iter()
+            .chain(left)
+            .find_map(|it| it.folder.as_ref());
         let settings = model.map_or(SETTINGS, |(_, it)| &it.settings).to_owned();
+        if let Some(primary) = &joining.primary {
+            // Only a primary responds to this.
+            primary.users().await?;
+        }
 
         if let Some(old) = old.as_ref().and_then(|old| old.listed.as_ref()) {
             when_settled(async || client.remove_member(old.id).await).await?;
         }
         let mut generation = self.next_generation(&new.name, [])?;
-        if joining.is_primary {
-            // The cluster revokes nothing for a member that has never started, or that an earlier release has removed.
-            let replaced = old.iter().map(Known::name).filter(|name| *name != new.name);
-            for name in replaced.chain([new.name.clone()]) {
-                let earlier = self
-                    .of_all_certificates(client, CaKind::Members, &name, None)
-                    .await?;
-                self.store(client, &earlier).await?;
-                generation = earlier.valid_from;
+        if let Some(primary) = &joining.primary {
+            // The cluster revokes nothing for a member that has never started, or that a recovery has dropped.
+            let replaced = old.as_ref().map(Known::name).or(joining.replaces);
+            let replaced = replaced.filter(|name| *name != new.name);
+            for name in replaced.iter().chain([&new.name]) {
+                generation = self.revoke_member(primary, name).await?;
             }
         }
         if !is_added {
             when_settled(async || client.add_member(vec![new.host.peer_url()], true).await).await?;
         }
 
-        let members = client.members().await?.members;
-        let cluster = initial_cluster(&members, &new, settings);
-        let contents = self.member(&new, generation, &cluster, validity)?;
-        let endpoints = members.into_iter().flat_map(|it| it.client_urls);
-        let endpoints = endpoints_file(&Vec::from_iter(endpoints.chain([new.host.client_url()])));
-        for folder in self.folders_with(profile::ENDPOINTS)? {
-            files::replace(&folder.join(profile::ENDPOINTS), &endpoints)?;
+        let members = self.known(&site, client.members().await?.members)?;
+        let (cluster, endpoints) = describe(&members, &new, settings);
+        let model = model.map(|(folder, _)| folder.as_path());
+        let contents = self.member(&new, generation, &cluster, model, validity)?;
+        self.update_profiles(&site, &old_urls, &endpoints)?;
+        let mut updated = Vec::new();
+        for folder in others.iter().filter_map(Known::path) {
+            if configuration::edit(folder, &cluster.entries())? {
+                updated.push(folder.clone());
+            }
         }
         if let Some(folder) = old_folder {
             self.put_away(folder)?;
         }
         files::create_folder(&new.folder, &contents)?;
-        Ok(new)
+        if let Some(primary) = &joining.primary {
+            updated.extend(self.link_sites(primary, validity).await?);
+        }
+        updated.retain(|folder| *folder != new.folder);
+        updated.sort();
+        updated.dedup();
+        let added = vec![new];
+        Ok(Changed { added, updated })
     }
 
-    /// Pairs the cluster's members with their folders. A member that has never run has no name in the cluster yet.
-    fn known(&self, mut listed: Vec<Member>) -> Result<Vec<Known>> {
+    /// Pairs the members of a site with their folders. A member that has never run has no name in the cluster yet.
+    fn known(&self, site: &str, mut listed: Vec<Member>) -> Result<Vec<Known>> {
         let mut known = Vec::new();
-        for path in self.folders_with(CONFIGURATION)? {
-            let configuration = Configuration::read(&path)?;
+        for (path, configuration) in self.members()? {
+            if configuration.site != site {
+                continue;
+            }
             let position = listed.iter().position(|it| match it.name.as_str() {
                 "" => it.peer_urls.contains(&configuration.peer_url),
                 name => path.ends_with(name),
@@ -125,25 +156,20 @@ impl ClusterFolder {
         Ok(known)
     }
 
-    /// The first of `m1`, `m2` and so on that follows those of all members.
-    fn free_name(&self, members: &[Known]) -> String {
-        let number = |member: &Known| member.name().strip_prefix('m')?.parse::<u32>().ok();
-        let mut number = u64::from(members.iter().filter_map(number).max().unwrap_or(0)) + 1;
-        while self.path.join(format!("m{number}")).exists() {
-            number += 1;
+    /// Takes the member with this name or id out of `members`. None if an earlier call has put it away.
+    fn take(&self, members: &mut Vec<Known>, name: &str) -> Result<Option<Known>> {
+        let id = u64::from_str_radix(name, 16).ok();
+        let has_id = |it: &Known| it.listed.as_ref().is_some_and(|it| Some(it.id) == id);
+        let position = members
+            .iter()
+            .position(|it| it.name() == name || has_id(it));
+        let is_put_away = checked_name(name).is_ok()
+            && self.path.join(REMOVED).join(name).exists()
+            && !self.path.join(name).exists();
+        match position {
+            None if !is_put_away => Err(Error::NoMember(name.to_owned())),
+            position => Ok(position.map(|position| members.remove(position))),
         }
-        format!("m{number}")
-    }
-
-    /// Moves a member's folder to where renewals do not find it. It is not deleted, because it may hold data.
-    fn put_away(&self, folder: &Path) -> Result<()> {
-        let removed = self.path.join(REMOVED);
-        fs::create_dir_all(&removed).map_err(Error::at(&removed))?;
-        let mut place = removed.join(folder.file_name().unwrap_or_default());
-        while place.exists() {
-            place.as_mut_os_string().push("+");
-        }
-        fs::rename(folder, place).map_err(Error::at(folder))
     }
 }
 
@@ -153,21 +179,40 @@ impl Known {
     }
 
     fn name(&self) -> String {
-        match self.path().and_then(|path| path.file_name()) {
-            Some(name) => name.to_string_lossy().into_owned(),
+        match self.path() {
+            Some(path) => name_of(path),
             None => self.listed.as_ref().map(name_or_id).unwrap_or_default(),
+        }
+    }
+
+    /// A member that has never run has published none yet.
+    fn client_urls(&self) -> Vec<String> {
+        let configured = self.folder.iter().map(|(_, it)| it.client_url.clone());
+        match &self.listed {
+            Some(listed) if !listed.client_urls.is_empty() => listed.client_urls.clone(),
+            _ => configured.collect(),
         }
     }
 }
 
-/// Takes the member with this name or id out of `members`.
-fn take(members: &mut Vec<Known>, name: String) -> Result<Known> {
-    let id = u64::from_str_radix(&name, 16).ok();
-    let has_id = |it: &Known| it.listed.as_ref().is_some_and(|it| Some(it.id) == id);
-    let position = members
-        .iter()
-        .position(|it| it.name() == name || has_id(it));
-    Ok(members.remove(position.ok_or(Error::NoMember(name))?))
+/// A restore without the member's configuration gives it the default peer URL, at which no new member could reach it.
+/// Gives such a member its configured address back.
+async fn restore_addresses(client: &Client, members: &mut [Known]) -> Result<()> {
+    for member in members {
+        if let (Some(listed), Some((_, configured))) = (&mut member.listed, &member.folder)
+            && configured.peer_url.starts_with("https://")
+            && listed
+                .peer_urls
+                .iter()
+                .all(|url| url.starts_with("http://"))
+        {
+            listed.peer_urls = vec![configured.peer_url.clone()];
+            client
+                .update_member(listed.id, listed.peer_urls.clone())
+                .await?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the new member can join the others. Returns true if an earlier call has added it already.
@@ -196,23 +241,26 @@ fn check_room(others: &[Known], new: &NewMember) -> Result<bool> {
     Ok(is_added)
 }
 
-fn initial_cluster(members: &[Member], new: &NewMember, settings: String) -> InitialCluster {
+/// The cluster with the new member, and its endpoints.
+fn describe(members: &[Known], new: &NewMember, settings: String) -> (InitialCluster, Vec<String>) {
+    let (mut entries, mut endpoints) = (Vec::new(), Vec::new());
     let own_url = new.host.peer_url();
-    let entries = members.iter().flat_map(|member| {
-        let name = match member.peer_urls.contains(&own_url) {
-            true => new.name.clone(),
-            false => name_or_id(member),
-        };
-        member
-            .peer_urls
-            .iter()
-            .map(move |url| (name.clone(), url.clone()))
-    });
-    InitialCluster {
-        members: entries.collect(),
+    for member in members {
+        let urls = member.listed.iter().flat_map(|it| &it.peer_urls);
+        let urls = Vec::from_iter(urls.filter(|url| **url != own_url));
+        if !urls.is_empty() {
+            entries.extend(urls.into_iter().map(|url| (member.name(), url.clone())));
+            endpoints.extend(member.client_urls());
+        }
+    }
+    entries.push((new.name.clone(), own_url));
+    endpoints.push(new.host.client_url());
+    let cluster = InitialCluster {
+        members: entries,
         is_running: true,
         settings,
-    }
+    };
+    (cluster, endpoints)
 }
 
 fn name_or_id(member: &Member) -> String {

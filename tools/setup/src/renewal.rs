@@ -9,14 +9,15 @@ use keystead_tls::{CaKind, Validity};
 
 use crate::authority::{Usage, holder};
 use crate::cluster_folder::{
-    CLIENT_CA, ClusterFolder, PEER_CA, PEER_CERTIFICATE, SERVER_CERTIFICATE,
+    CLIENT_CA, ClusterFolder, PEER_CA, PEER_CERTIFICATE, REPLICATION_CERTIFICATE,
+    SERVER_CERTIFICATE,
 };
 use crate::error::{Error, Result};
 use crate::files;
 use crate::host::AUTHORITY;
 
 /// The certificates that a folder may have: the file, its usage, its issuer, and the file of the issuer's bundle.
-pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 3] = [
+pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 4] = [
     (
         profile::CERTIFICATE,
         Usage::User,
@@ -30,6 +31,12 @@ pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 3] = [
         CLIENT_CA,
     ),
     (PEER_CERTIFICATE, Usage::Peer, CaKind::Members, PEER_CA),
+    (
+        REPLICATION_CERTIFICATE,
+        Usage::User,
+        CaKind::Clients,
+        CLIENT_CA,
+    ),
 ];
 
 /// What to renew, and how.
@@ -101,7 +108,11 @@ impl ClusterFolder {
         Ok(folders)
     }
 
-    fn renewed_files(&self, folder: &Path, renewal: &Renewal) -> Result<Vec<(PathBuf, String)>> {
+    pub(crate) fn renewed_files(
+        &self,
+        folder: &Path,
+        renewal: &Renewal,
+    ) -> Result<Vec<(PathBuf, String)>> {
         let mut renewed = Vec::new();
         for (name, usage, kind, bundle) in ISSUED {
             let (file, issuer) = (folder.join(name), self.authority(kind));
@@ -114,7 +125,8 @@ impl ClusterFolder {
             let (certificate, key) = issuer.reissue(&file, usage, renewal.validity, generation)?;
             renewed.extend(key.map(|key| (file.with_extension("key"), key)));
             renewed.push((file, certificate));
-            renewed.push((folder.join(bundle), issuer.bundle()));
+            let bundle = folder.join(bundle);
+            renewed.push((bundle.clone(), issuer.bundle_keeping(&bundle)?));
         }
         match renewed.is_empty() {
             true => Err(Error::NoCertificates(folder.to_owned())),

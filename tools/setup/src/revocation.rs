@@ -8,10 +8,11 @@ use keystead_client::{Access, Client, KeyRange, Kind, Permission, profile};
 use keystead_tls::{CaKind, Revocation};
 
 use crate::authority::holder;
-use crate::cluster_folder::{ClusterFolder, PEER_CERTIFICATE, ROOT};
+use crate::cluster_folder::{ClusterFolder, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, ROOT};
 use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
 use crate::host::{ADMIN, AUTHORITY, REMOVED, checked_name};
+use crate::renewal::Renewal;
 
 /// The copy, with one revocation on each line.
 const RECORD: &str = "revocations";
@@ -39,11 +40,49 @@ impl ClusterFolder {
         let mut revocations = Vec::new();
         for name in names {
             revocations.push(self.revocation_of(client, name, which).await?);
+            let file = self.path.join(name).join(REPLICATION_CERTIFICATE);
+            if file.exists() {
+                let it = holder(&file)?;
+                revocations.push(match which {
+                    Revoked::Superseded => self.older_than(it.ca.kind, &it.name, it.generation),
+                    Revoked::All => {
+                        let generation = Some(it.generation);
+                        self.of_all_certificates(client, it.ca.kind, &it.name, generation)
+                            .await?
+                    }
+                });
+            }
         }
         for revocation in &revocations {
             self.store(client, revocation).await?;
         }
         Ok(revocations)
+    }
+
+    /// The profiles of the sites are also those of root. Gives new keys to those that the recorded revocations cover, and
+    /// returns their directories.
+    ///
+    /// # Errors
+    /// A file cannot be read or written. Repeat the call.
+    pub fn reissue_site_profiles(&self) -> Result<Vec<PathBuf>> {
+        let recorded = self.recorded()?.into_iter().filter(|it| it.name == ROOT);
+        let valid_from = recorded.map(|it| it.valid_from).max().unwrap_or(0);
+        let renewal = Renewal {
+            new_keys: true,
+            ..Renewal::default()
+        };
+        let mut reissued = Vec::new();
+        for site in self.sites()?.iter().filter(|it| *it != ADMIN) {
+            let folder = self.path.join(site);
+            let certificate = folder.join(profile::CERTIFICATE);
+            if certificate.exists() && holder(&certificate)?.generation < valid_from {
+                for (file, text) in self.renewed_files(&folder, &renewal)? {
+                    files::replace(&file, &text)?;
+                }
+                reissued.push(folder);
+            }
+        }
+        Ok(reissued)
     }
 
     /// Sends all recorded revocations to the cluster again, and returns them.
@@ -110,6 +149,9 @@ impl ClusterFolder {
         let certificates = [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| folder.join(it));
         let current = certificates.iter().find(|it| it.exists());
         match (current.map(|file| holder(file)).transpose()?, which) {
+            (Some(it), _) if it.name == ROOT && it.ca.kind == CaKind::Clients && name != ADMIN => {
+                Err(Error::LastAdmin)
+            }
             (Some(it), Revoked::Superseded) if it.generation == 0 => {
                 Err(Error::NoGeneration(name.to_owned()))
             }

@@ -126,7 +126,8 @@ impl ClusterFolder {
                 if !authority.has_signed(&file)? {
                     return Err(Error::Foreign(file));
                 }
-                bundles.push((folder.join(bundle), authority.bundle()));
+                let bundle = folder.join(bundle);
+                bundles.push((bundle.clone(), authority.bundle_keeping(&bundle)?));
             }
         }
         for (file, bundle) in &bundles {

@@ -202,6 +202,27 @@ fn the_steps_of_a_rotation_can_be_repeated_but_not_skipped() {
 }
 
 #[test]
+fn renewals_and_rotations_keep_the_other_cas_of_a_bundle() {
+    use RotationStep::{Finish, Prepare, Switch};
+    let (folder, other) = (cluster(), cluster());
+    let foreign = files::read(&other.path().join("authority/ca.crt")).expect("text");
+    let bundles = ["admin/ca.crt", "m1/ca.crt", "m2/peer-ca.crt"].map(|it| folder.path().join(it));
+    for file in &bundles {
+        fs::write(file, files::read(file).expect("text") + &foreign).expect("written");
+    }
+    renew(&folder, &[], None).expect("renewed");
+    for step in [Prepare, Switch, Finish] {
+        let rotated = ClusterFolder::open(folder.path()).and_then(|it| it.rotate(step));
+        rotated.expect("the step is due");
+    }
+    for file in &bundles {
+        let text = files::read(file).expect("text");
+        assert!(text.ends_with(&foreign), "{file:?}");
+        assert_eq!(text.matches("BEGIN").count(), 2, "{file:?}");
+    }
+}
+
+#[test]
 fn a_lost_admin_profile_is_issued_again_with_all_endpoints() {
     let folder = cluster();
     let (admin, before) = (folder.path().join("admin"), contents(&folder));

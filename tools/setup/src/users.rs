@@ -11,7 +11,7 @@ use crate::cluster_folder::{ClusterFolder, ROOT};
 use crate::configuration::{CONFIGURATION, Configuration};
 use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
-use crate::host::checked_name;
+use crate::host::{ADMIN, checked_name};
 
 /// A user who is to get a profile.
 pub struct NewUser {
@@ -39,7 +39,11 @@ impl ClusterFolder {
         let validity = check_validity(user.validity)?;
         let folder = self.path.join(name);
         files::refuse_existing(&folder)?;
-        let admin = ConnectOptions::from_profile(ClusterFolder::admin(&self.path))?;
+        let mut endpoints =
+            ConnectOptions::from_profile(ClusterFolder::admin(&self.path))?.endpoints;
+        let mut others = self.endpoints_except(ADMIN)?;
+        others.retain(|it| !endpoints.contains(it));
+        endpoints.extend(others);
         let existing = client.roles().await?.roles;
         let mut roles = user.roles;
         if let Some(missing) = roles
@@ -61,7 +65,7 @@ impl ClusterFolder {
             has_common_name: !user.is_for_gateway,
             ..Subject::new(name, earlier.valid_from)
         };
-        let mut contents = self.profile(subject, &admin.endpoints, validity)?;
+        let mut contents = self.profile(subject, &endpoints, validity)?;
         let is_new = !users.iter().any(|it| it == name);
         if is_new {
             // An earlier release or etcd may have deleted a user of this name, and revoked nothing.
@@ -102,11 +106,7 @@ impl ClusterFolder {
     pub fn reissue_admin(&self, validity: Duration) -> Result<PathBuf> {
         let folder = ClusterFolder::admin(&self.path);
         files::refuse_existing(&folder).map_err(|_| Error::AdminExists(folder.clone()))?;
-        let members = self.folders_with(CONFIGURATION)?;
-        let urls = members
-            .iter()
-            .map(|it| Ok(Configuration::read(it)?.client_url));
-        let endpoints = urls.collect::<Result<Vec<_>>>()?;
+        let endpoints = self.endpoints_of(&self.site_of(None)?)?;
         if endpoints.is_empty() {
             return Err(Error::NoEndpoints(self.path.clone()));
         }

@@ -1,0 +1,191 @@
+//! Adds a standby to a cluster directory, rebuilds a lost site as a standby, and removes a site.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use keystead_client::{Client, profile};
+
+use crate::authority::{Subject, check_validity, random_id};
+use crate::cluster_folder::{ClusterFolder, NewMember, ROOT, endpoints_file, founders, name_of};
+use crate::configuration::{self, Configuration, InitialCluster};
+use crate::error::{Error, Result};
+use crate::files;
+use crate::host::{ADMIN, Host, checked_name};
+use crate::sites::{is_linked, source_entries};
+
+/// A standby that is to be created.
+pub struct NewSite {
+    /// The name of the site, and of its administrator's profile.
+    pub name: String,
+    /// Where its members are to run.
+    pub hosts: Vec<Host>,
+    /// Whether it takes the place of the site with this name.
+    pub replaces: bool,
+    /// How long its certificates are valid.
+    pub validity: Duration,
+}
+
+/// The directories that must be copied after a change of the members or the sites.
+#[derive(Debug, Default)]
+pub struct Changed {
+    /// The members to start.
+    pub added: Vec<NewMember>,
+    /// The directories of the other members whose files have changed.
+    pub updated: Vec<PathBuf>,
+}
+
+impl ClusterFolder {
+    /// Writes the directories of a standby, and adds its endpoints to the profiles and to the other sites. `primary` has
+    /// the endpoints of the other sites.
+    ///
+    /// # Errors
+    /// All that can be refused is checked first. After [`Error::Cluster`] or [`Error::File`], repeat the call with
+    /// `replaces`.
+    pub async fn add_site(&self, primary: &Client, site: NewSite) -> Result<Changed> {
+        let validity = check_validity(site.validity)?;
+        let name = site_name(&site.name)?;
+        let (old, others) = self.members_by_site(name)?;
+        let profile = self.path.join(name);
+        if !old.is_empty() && !site.replaces {
+            return Err(Error::SiteExists(name.to_owned()));
+        } else if old.is_empty() && name != ADMIN {
+            files::refuse_existing(&profile)?;
+        }
+        let added = founders(&self.path, &site.hosts, name, self.next_number(name, &[])?)?;
+        for member in &added {
+            check_place(member, &others)?;
+            if !old.iter().any(|(folder, _)| *folder == member.folder) {
+                files::refuse_existing(&member.folder)?;
+            }
+        }
+        // Only a primary responds to this.
+        primary.users().await?;
+
+        let (model, configuration) = old.first().unwrap_or(&others[0]);
+        let mut entries = Vec::from(source_entries(&self.endpoints_except(name)?));
+        entries.push((
+            "initial-cluster-token",
+            Some(format!("keystead-{}", random_id()?)),
+        ));
+        let urls = added.iter().map(|it| (it.name.clone(), it.host.peer_url()));
+        let cluster = InitialCluster {
+            members: urls.collect(),
+            is_running: false,
+            settings: configuration::edited(&configuration.settings, &entries),
+        };
+        for (folder, _) in &old {
+            self.revoke_member(primary, &name_of(folder)).await?;
+        }
+        let mut folders = Vec::new();
+        for member in &added {
+            let generation = self.revoke_member(primary, &member.name).await?;
+            let contents = self.member(member, generation, &cluster, Some(model), validity)?;
+            folders.push((&member.folder, contents));
+        }
+        let endpoints = Vec::from_iter(site.hosts.iter().map(Host::client_url));
+        self.withdraw(name, &old, &endpoints)?;
+        for (folder, contents) in folders {
+            files::create_folder(folder, &contents)?;
+        }
+        if profile.exists() {
+            files::replace(
+                &profile.join(profile::ENDPOINTS),
+                &endpoints_file(&endpoints),
+            )?;
+        } else {
+            let subject = Subject::new(ROOT, self.next_generation(ROOT, [])?);
+            files::create_folder(&profile, &self.profile(subject, &endpoints, validity)?)?;
+        }
+        let mut updated = self.link_sites(primary, validity).await?;
+        updated.retain(|folder| !added.iter().any(|it| it.folder == *folder));
+        Ok(Changed { added, updated })
+    }
+
+    /// Revokes the members of a site, and removes it from the profiles and from the other sites. `primary` has the
+    /// endpoints of the other sites.
+    ///
+    /// # Errors
+    /// [`Error::NoSite`] and [`Error::LastSite`]. After [`Error::Cluster`], repeat the call.
+    pub async fn remove_site(
+        &self,
+        primary: &Client,
+        name: &str,
+        validity: Duration,
+    ) -> Result<Changed> {
+        let (old, _) = self.members_by_site(site_name(name)?)?;
+        if old.is_empty() {
+            return Err(Error::NoSite(name.to_owned()));
+        }
+        for (folder, _) in &old {
+            self.revoke_member(primary, &name_of(folder)).await?;
+        }
+        self.withdraw(name, &old, &[])?;
+        let profile = self.path.join(name);
+        if name == ADMIN {
+            // The other commands connect with this profile.
+            let endpoints = endpoints_file(&self.endpoints_except(name)?);
+            files::replace(&profile.join(profile::ENDPOINTS), &endpoints)?;
+        } else if profile.exists() {
+            self.put_away(&profile)?;
+        }
+        Ok(Changed {
+            added: Vec::new(),
+            updated: self.link_sites(primary, validity).await?,
+        })
+    }
+
+    /// The members of a site, and those of the other sites, of which there is at least one.
+    fn members_by_site(&self, site: &str) -> Result<(Members, Members)> {
+        let (own, others): (Members, Members) = self
+            .members()?
+            .into_iter()
+            .partition(|(_, it)| it.site == site);
+        let has_own_source = |(folder, it): &&(PathBuf, Configuration)| {
+            it.source.as_ref().is_some_and(|source| !source.is_empty()) && !is_linked(folder)
+        };
+        match others.iter().find(has_own_source) {
+            Some((folder, _)) => Err(Error::OtherSource(folder.clone())),
+            None if others.is_empty() => Err(Error::LastSite(site.to_owned())),
+            None => Ok((own, others)),
+        }
+    }
+
+    /// Puts the `old` members of a site away, and gives the profiles the site's new `endpoints`.
+    fn withdraw(&self, site: &str, old: &Members, endpoints: &[String]) -> Result<()> {
+        let mut urls = Vec::from_iter(old.iter().map(|(_, it)| it.client_url.clone()));
+        if !old.is_empty() {
+            urls.extend(self.endpoints_of(site)?);
+        }
+        self.update_profiles(site, &urls, endpoints)?;
+        old.iter().try_for_each(|(folder, _)| self.put_away(folder))
+    }
+}
+
+type Members = Vec<(PathBuf, Configuration)>;
+
+fn site_name(name: &str) -> Result<&str> {
+    match name {
+        ADMIN => Ok(name),
+        name => checked_name(name),
+    }
+}
+
+/// Checks that a new member can run alongside the members of the other sites, and reach them.
+fn check_place(new: &NewMember, others: &Members) -> Result<()> {
+    for (_, other) in others {
+        let Ok(host) = other.client_url.parse::<Host>() else {
+            continue;
+        };
+        if host.shares_a_port_with(&new.host) {
+            return Err(Error::SamePort(host.bracketed()));
+        }
+        if host.is_loopback() != new.host.is_loopback() {
+            let local = if host.is_loopback() { &host } else { &new.host };
+            return Err(Error::Loopback(local.bracketed()));
+        }
+    }
+    match new.name == new.site {
+        true => Err(Error::SameName(new.name.clone())),
+        false => Ok(()),
+    }
+}
