@@ -14,6 +14,8 @@ from pathlib import Path
 # Far above the longest wait of a page, which is a lease of ten seconds.
 TIMEOUT_SECS = 120
 PROMPT = "$"
+# A line that stands for any output without an error.
+OMISSION = "..."
 # What a page shows for a key, and what the key sends.
 KEYS = {"^C": b"\x03", "^Z": b"\x1a", "⏎": b"\n"}
 # The echo of a key that sends a signal may come before or after the program's reaction.
@@ -35,6 +37,7 @@ class Terminal:
         self._shown_as = shown_as
         self._output = b""
         self._expected: list[str] = []
+        self._is_skipping = False
         self._descriptor, device = os.openpty()
         # A script's background jobs ignore Ctrl-C, and the shell would inherit that from tests/run.
         self._shell = subprocess.Popen(
@@ -54,6 +57,8 @@ class Terminal:
         """Presses the key, types the command or waits for the output that this line of a page shows."""
         if line in KEYS:
             os.write(self._descriptor, KEYS[line])
+        elif line == OMISSION:
+            self._is_skipping = True
         elif line.startswith(f"{PROMPT} "):
             command = line.removeprefix(f"{PROMPT} ")
             self.wait_for_prompt()
@@ -84,7 +89,24 @@ class Terminal:
             while output := os.read(self._descriptor, 4096):
                 self._arrived.put(output)
 
+    def _skip_to(self, words: list[str]) -> None:
+        deadline = time.monotonic() + TIMEOUT_SECS
+        while True:
+            rest = (screen := self._screen()).split()[len(self._expected) :]
+            for index, word in enumerate(rest):
+                if rest[index : index + len(words)] == words:
+                    self._expected += rest[:index]
+                    self._is_skipping = False
+                    return
+                assert word != "Error:" or words[0] == word, f"the omitted output has an error:\n{screen}"
+            left = deadline - time.monotonic()
+            assert left > 0, f"expected {' '.join(words)!r}, but the terminal shows:\n{screen}"
+            with contextlib.suppress(queue.Empty):
+                self._output += self._arrived.get(timeout=left)
+
     def _expect(self, text: str) -> None:
+        if self._is_skipping:
+            self._skip_to(text.split())
         self._expected += text.split()
         deadline = time.monotonic() + TIMEOUT_SECS
         while (screen := self._screen()).split()[: len(self._expected)] != self._expected:

@@ -1,144 +1,18 @@
-"""docs/cluster.md works as it is printed, on hosts in network namespaces. So do the README's commands for a cluster.
+"""docs/cluster.md works as it is printed, on hosts in network namespaces. So do the README's commands for a cluster."""
 
-A `console` block is typed on the machine that its first line names. `scp` is a stand-in that copies between the home
-directories of the hosts.
-"""
-
-import contextlib
 import json
-import os
 import re
 import shutil
-import subprocess
-import sys
 import time
-from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import pytest
-from network import OWN_ADDRESS, Network
-from terminal import TIMEOUT_SECS, Terminal
+from hosts import REPOSITORY, Site, sections, wait_until
+from network import OWN_ADDRESS
 
-REPOSITORY = Path(__file__).parents[2]
 PAGE = (REPOSITORY / "docs/cluster.md").read_text()
-SECTIONS = {section.partition("\n")[0]: section for section in re.split(r"^#+ (?=[A-Z])", PAGE, flags=re.MULTILINE)}
-SCP = """#!/bin/bash
-target=${*: -1}
-exec cp "${@:1:$#-1}" "$HOSTS/${target%%:*}/${target#*:}"
-"""
-# Times and the cluster's id differ in every run.
-VARYING = re.compile(r"\d{4}-\d\d-\d\dT[\d:]+Z|(?<=Keystead clients )[0-9a-f]{8}")
+SECTIONS = sections("cluster.md")
 START = "keystead_certificate_start_timestamp_seconds"
 EXPIRY = "keystead_certificate_expiry_timestamp_seconds"
-
-
-class MaskingTerminal(Terminal):
-    """Takes any time and any id of a cluster for those that the page shows."""
-
-    def follow(self, line: str) -> None:
-        super().follow(VARYING.sub("*", line))
-
-    def _screen(self) -> str:
-        return VARYING.sub("*", super()._screen())
-
-
-class Site:
-    """The reader's machine and the hosts, each with a home directory."""
-
-    def __init__(self, root: Path, cleanup: contextlib.ExitStack) -> None:
-        self.network = Network(cleanup)
-        self._root = root
-        self._cleanup = cleanup
-        self._terminals: dict[str, Terminal] = {}
-        installed = Path(sys.executable).parent
-        (root / "keystead").symlink_to(Path(os.environ.get("KEYSTEAD_BIN", installed / "keystead")).resolve())
-        (root / "scp").write_text(SCP)
-        (root / "scp").chmod(0o755)
-        for address in (OWN_ADDRESS, "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"):
-            (root / address).mkdir()
-        self.home = root / OWN_ADDRESS
-        self._environment = {
-            "PATH": f"{root}:{installed}:{os.environ['PATH']}",
-            "HOSTS": str(root),
-            "LC_ALL": "C.UTF-8",
-            "PYTHONWARNINGS": "error",
-            "ETCDCTL_COMMAND_TIMEOUT": "60s",
-        }
-
-    def follow(self, part: str) -> None:
-        """Saves the programs of a part of the page, and types its commands."""
-        for language, text in re.findall(r"^```(\w*)\n(.*?)^```", part, re.DOTALL | re.MULTILINE):
-            name, *lines = text.removeprefix("# ").splitlines()
-            if language == "python":
-                (self.home / name).write_text(text)
-            elif name == "on 10.0.0.1, and likewise on the others":
-                for n in "123":
-                    self.type(f"on 10.0.0.{n}", *(line.replace("m1", f"m{n}") for line in lines))
-            else:
-                self.type(name, *lines)
-                if name == "on your machine":
-                    self._terminals[name].wait_for_prompt()
-
-    def type(self, name: str, *lines: str) -> None:
-        """Follows lines in the terminal with this name, and opens it if it is new."""
-        if name not in self._terminals:
-            address = name.removeprefix("on ") if name.startswith("on 10.") else OWN_ADDRESS
-            shown_as = {str(self.home): "/home/you"}
-            entrance = self.network.entrance(address)
-            self._terminals[name] = MaskingTerminal(self._root / address, self._environment, shown_as, entrance)
-            self._cleanup.callback(self._terminals[name].close)
-        for line in lines:
-            self._terminals[name].follow(line)
-
-    def run(self, script: str, address: str = OWN_ADDRESS) -> str:
-        """Runs a script outside of a terminal, and returns all that it prints, also if it fails."""
-        command = [*self.network.entrance(address), "bash", "-c", f"exec 2>&1; {script}"]
-        done = subprocess.run(
-            command,
-            cwd=self._root / address,
-            env=self._environment,
-            stdout=subprocess.PIPE,
-            text=True,
-            timeout=TIMEOUT_SECS,
-            check=False,
-        )
-        return done.stdout
-
-    def background(self, script: str, address: str = OWN_ADDRESS) -> None:
-        """Starts a program that runs until the test ends."""
-        command = [*self.network.entrance(address), "bash", "-c", f"exec {script}"]
-        program = self._cleanup.enter_context(
-            subprocess.Popen(command, cwd=self._root / address, env=self._environment)
-        )
-        self._cleanup.callback(program.kill)
-
-    def get(self, url: str, address: str = OWN_ADDRESS, body: bytes | None = None) -> str:
-        """Returns the answer to an HTTP request, or the error."""
-        fetch = f'import urllib.request as r; print(r.urlopen("{url}", {body!r}).read().decode())'
-        return self.run(f"python - <<'END'\n{fetch}\nEND", address)
-
-    def metric(self, name: str, address: str) -> dict[str, int]:
-        """Returns the series of a member's metric by their labels."""
-        metrics = self.get("http://127.0.0.1:2381/metrics", address)
-        return {labels: int(value) for labels, value in re.findall(rf"^{name}(\S.*) (\d+)$", metrics, re.MULTILINE)}
-
-    def voters(self) -> set[str]:
-        """Returns the names of the members that have a vote."""
-        listed = self.run("keystead --profile cluster/admin member list")
-        return set(re.findall(r"started, (\w+), .*, false$", listed, re.MULTILINE))
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECS
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
-
-
-@pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    with contextlib.ExitStack() as cleanup:
-        yield Site(tmp_path, cleanup)
 
 
 @pytest.fixture
