@@ -4,10 +4,9 @@ import json
 import shutil
 import subprocess
 import time
-from base64 import b64decode, b64encode
-from typing import Any
 
-from ledger import HEAD, PREFIX, PROGRESS, BrokenRule, Entry, State, Write
+from gateway import Json, prefixed, state_of, transaction
+from ledger import PREFIX, PROGRESS, BrokenRule, State, Write
 from link import Link
 from programs import ORACLE, PATIENCE_SECS, Machine, http, keystead, run
 
@@ -15,8 +14,6 @@ from programs import ORACLE, PATIENCE_SECS, Machine, http, keystead, run
 LEASE_TTL_SECS = 36_000
 # A short log makes a standby that was away take a snapshot.
 SEGMENT_BYTES = 1 << 20
-
-Json = dict[str, Any]
 
 
 class Cluster:
@@ -112,21 +109,11 @@ class Cluster:
 
     def read(self) -> State | None:
         answer = self.call("kv/range", **prefixed(PREFIX), serializable=True)
-        if answer is None:
-            return None
-        return {decode(kv["key"]): Entry(decode(kv["value"]), int(kv.get("lease", 0))) for kv in answer.get("kvs", [])}
+        return None if answer is None else state_of(answer)
 
     def write(self, write: Write, parent: Write) -> bool:
         """Returns whether the write was acknowledged."""
-        compare: Json = {"target": "VERSION", "version": 0}
-        if HEAD in parent.state:
-            compare = {"target": "VALUE", "value": encode(parent.state[HEAD].value)}
-        changes: list[Json] = [
-            {"request_put": {"key": encode(key), "value": encode(entry.value), "lease": entry.lease}}
-            for key, entry in sorted(write.state.items() - parent.state.items())
-        ]
-        changes += [{"request_delete_range": {"key": encode(key)}} for key in parent.state.keys() - write.state.keys()]
-        answer = self.call("kv/txn", compare=[compare | {"key": encode(HEAD)}], success=changes)
+        answer = self.call("kv/txn", **transaction(write, parent))
         return bool(answer and answer.get("succeeded"))
 
     def grant(self) -> int:
@@ -138,15 +125,3 @@ class Cluster:
 
     def renews(self, lease: int) -> bool:
         return int((self.call("lease/keepalive", ID=lease) or {}).get("result", {}).get("TTL", 0)) > 0
-
-
-def prefixed(prefix: str) -> Json:
-    return {"key": encode(prefix), "range_end": encode(prefix[:-1] + chr(ord(prefix[-1]) + 1))}
-
-
-def encode(text: str) -> str:
-    return b64encode(text.encode()).decode()
-
-
-def decode(text: str) -> str:
-    return b64decode(text).decode()

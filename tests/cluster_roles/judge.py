@@ -1,4 +1,5 @@
-"""Lets an operator change the roles of three clusters under faults, beside a backup, and checks the rules of ledger.py.
+"""Lets an operator work under faults, and checks the rules of ledger.py. The operator changes the roles of three clusters
+alongside a backup (steps.py), or recovers the reference deployment from disasters (recovery_steps.py).
 
 tests/cluster_roles/run starts it. Without an option it runs the fixed schedules and the planted bugs.
 """
@@ -15,10 +16,14 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Any
 
+import recovery_schedules
 import schedules
+from histories import Histories
 from ledger import BrokenRule
 from programs import FAKETIME, ORACLE, Machine
+from recovery_steps import RecoverySteps
 from steps import Steps
 from world import World
 
@@ -28,7 +33,8 @@ HAS_ETCD = (ORACLE / "etcd").exists()
 @dataclass
 class Run:
     name: str
-    schedule: Callable[[Steps], Iterable[str]]
+    is_recovery: bool
+    schedule: Callable[[Any], Iterable[str]]
     seed: int = 1
     planted: str | None = None
 
@@ -52,6 +58,7 @@ def main() -> None:
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--recovery", action="store_true", help="check disaster recovery instead of roles")
     parser.add_argument("--seeds", type=int, help="search with this many seeds")
     parser.add_argument("--seed", type=int, default=os.environ.get("KEYSTEAD_SEED"), help="the first of them")
     parser.add_argument("--length", type=int, default=25, help="the random choices of each seed")
@@ -62,28 +69,33 @@ def parse_options() -> argparse.Namespace:
 
 
 def chosen_runs(options: argparse.Namespace) -> list[Run]:
-    def fixed(schedule: str) -> Callable[[Steps], list[str]]:
+    def fixed(schedule: str) -> Callable[[Any], list[str]]:
         return lambda _: schedules.parse(schedule if HAS_ETCD else schedule.replace(" etcd", ""))
 
     if options.steps:
-        return [Run("the schedule", fixed(options.steps))]
+        return [Run("the schedule", options.steps.startswith("init"), fixed(options.steps))]
     if options.seeds:
         first = random.randrange(1 << 32) if options.seed is None else options.seed
         print(f"roles: the first seed is {first}", flush=True)
-        search = partial(schedules.search, length=options.length, has_etcd=HAS_ETCD)
-        return [Run(f"seed {seed}", partial(search, seed=seed), seed) for seed in range(first, first + options.seeds)]
-    fixed_schedules = [(name, schedule) for name, schedule in schedules.FIXED.items() if HAS_ETCD or "etcd" not in name]
-    runs = [Run(f"the schedule '{name}'", fixed(schedule)) for name, schedule in fixed_schedules]
-    planted = schedules.PLANTED.items()
-    return runs + [Run(f"the planted bug {bug}", fixed(schedule), planted=bug) for bug, (_, schedule) in planted]
+        search = recovery_schedules.search if options.recovery else partial(schedules.search, has_etcd=HAS_ETCD)
+        return [
+            Run(f"seed {seed}", options.recovery, partial(search, seed=seed, length=options.length), seed)
+            for seed in range(first, first + options.seeds)
+        ]
+    kind = recovery_schedules if options.recovery else schedules
+    chosen = [(name, schedule) for name, schedule in kind.FIXED.items() if HAS_ETCD or "etcd" not in name]
+    runs = [Run(f"the schedule '{name}'", options.recovery, fixed(schedule)) for name, schedule in chosen]
+    for bug, (_, schedule) in kind.PLANTED.items():
+        runs.append(Run(f"the planted bug {bug}", options.recovery, fixed(schedule), planted=bug))
+    return runs
 
 
 def judge(run: Run, is_verbose: bool) -> Counter[str] | None:
     """Returns what has happened, or `None` if the run has failed. Then its story is printed, and its logs are kept."""
     machine = Machine(Path(tempfile.mkdtemp(prefix="keystead-roles-")), run.planted)
-    world, broken = World(machine, run.seed), None
+    steps = RecoverySteps(Histories(machine, run.seed)) if run.is_recovery else Steps(World(machine, run.seed))
+    world, broken = steps.world, None
     try:
-        steps = Steps(world)
         for step in run.schedule(steps):
             steps.take(step)
     except BrokenRule as error:
@@ -93,7 +105,7 @@ def judge(run: Run, is_verbose: bool) -> Counter[str] | None:
         world.close()
     failure = str(broken or "")
     if run.planted:
-        rule = schedules.PLANTED[run.planted][0]
+        rule = (schedules.PLANTED | recovery_schedules.PLANTED)[run.planted][0]
         is_found = broken and broken.rule == rule and machine.has_hit_bug()
         failure = "" if is_found else f"The bug has not broken the rule that {rule}. {failure}"
     if failure or is_verbose:

@@ -16,6 +16,9 @@ KEYS = [f"{PREFIX}{number}" for number in range(12)]
 ONE_PRIMARY = "there is at most one primary, unless an operator forces it and is told"
 WHOLE_STATE = "a standby keeps a whole state"
 NO_LAG = "no lag means that the newest state can be restored"
+ONE_HISTORY = "members that form one cluster have one history"
+NO_SPLIT = "the endpoints of one profile never serve two histories without an error or an alert"
+NO_LOSS = "no acknowledged write is discarded, except by a command that says so and runs once"
 PROGRESS = "what should work does work"
 
 

@@ -81,10 +81,17 @@ class Recorder:
             if restore.returncode:
                 raise BrokenRule(NO_LAG, f"the state of {' '.join(self._oldest)} is gone: {restore.stderr}")
 
+    def restore(self, *flags: str) -> subprocess.CompletedProcess[str]:
+        """Restores the newest state. Of several histories, it chooses the newest, which the refusal lists first."""
+        command = keystead("backup", "restore", self.place, *flags)
+        restore = run(command)
+        choice = re.search(r"--chain (\w+)  ends with", restore.stderr)
+        return run([*command, "--chain", choice[1]]) if choice else restore
+
     def _restore(self) -> Write | str:
         """Returns the restored write, or the error."""
         trial = self._trial
-        restore = run(keystead("backup", "restore", self.place, *trial.member_flags))
+        restore = self.restore(*trial.member_flags)
         try:
             if restore.returncode:
                 return restore.stderr.strip()

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 import recorder
-from cluster import Cluster, encode, prefixed
+from cluster import Cluster
+from gateway import encode, prefixed
 from ledger import ONE_PRIMARY, PROGRESS, WHOLE_STATE, BrokenRule
 from programs import ORACLE, PATIENCE_SECS, keystead, run
 from world import FOLLOWING, Known, World
@@ -63,7 +64,7 @@ class Steps:
 
     def save(self, cluster: Cluster) -> None:
         file = self.world.machine.directory / f"snapshot-{len(self.snapshots)}.db"
-        if self._tell(run(cluster.command("snapshot", "save", file))):
+        if self.world.tell(run(cluster.command("snapshot", "save", file))):
             self.snapshots.append(file)
 
     def restore(self, cluster: Cluster, origin: str, bump: str = "") -> None:
@@ -71,11 +72,13 @@ class Steps:
         cluster.erase()
         cluster.is_etcd &= origin == "snapshot"
         cluster.source = None
-        command = keystead("backup", "restore", self.world.recorder.place)
+        flags = [*cluster.member_flags, *(BUMP if bump else [])]
         if origin == "snapshot":
             program = [str(ORACLE / "etcdutl")] if cluster.is_etcd else keystead()
-            command = [*program, "snapshot", "restore", str(self.snapshots[-1])]
-        if not self._tell(run([*command, *cluster.member_flags, *(BUMP if bump else [])])):
+            restore = run([*program, "snapshot", "restore", str(self.snapshots[-1]), *flags])
+        else:
+            restore = self.world.recorder.restore(*flags)
+        if not self.world.tell(restore):
             if origin == "snapshot":
                 raise BrokenRule(PROGRESS, "a snapshot cannot be restored")
             return self.found(cluster)
@@ -100,7 +103,7 @@ class Steps:
         cluster.link.trap(None)
         command.kill()
         output, errors = command.communicate()
-        self._tell(subprocess.CompletedProcess(command.args, command.returncode, output, errors))
+        self.world.tell(subprocess.CompletedProcess(command.args, command.returncode, output, errors))
         self.world.counts["promotions"] += command.returncode == 0
 
     def force(self, cluster: Cluster, bump: str = "1000000") -> None:
@@ -108,7 +111,7 @@ class Steps:
         known, before = self._known[cluster], cluster.status()
         forced = cluster.standby("promote", "--force", f"--bump-revision={bump}")
         may_be_undo = bump == "0" and before["role"] in ("demoted", "primary")
-        if not self._tell(forced):
+        if not self.world.tell(forced):
             if known.head and before["role"] != "primary" and not may_be_undo:
                 raise BrokenRule(WHOLE_STATE, f"{cluster} had {known.head}, and cannot be promoted")
             return
@@ -135,13 +138,13 @@ class Steps:
         is_stuck = [one for one in self.world.running() if one.source is cluster and not one.link.is_whole]
         promotions = [one.status()["promotion"] for one in is_stuck]
         if any(promotion and promotion["id"][8:] in claims for promotion in promotions):
-            self._tell(run(cluster.command("alarm", "disarm")))
+            self.world.tell(run(cluster.command("alarm", "disarm")))
             self._end_promotions(lambda promotion: promotion[8:] in claims)
         return None
 
     def abort(self, cluster: Cluster) -> None:
         aborted = run(cluster.command(f"--command-timeout={self._limit_secs(cluster)}s", "standby", "abort"))
-        if self._tell(aborted) or "can no longer finish" in aborted.stderr:
+        if self.world.tell(aborted) or "can no longer finish" in aborted.stderr:
             self._known[cluster].may_take_over = False
             self.world.counts["aborts"] += 1
 
@@ -152,12 +155,12 @@ class Steps:
         self._known[cluster].may_take_over = False
 
     def demote(self, cluster: Cluster) -> None:
-        self._tell(cluster.standby("demote"))
+        self.world.tell(cluster.standby("demote"))
 
     def resume(self, cluster: Cluster) -> None:
         known = self._known[cluster]
         known.is_held, known.may_drop = False, known.may_drop or cluster.status()["held"]
-        self._tell(cluster.standby("resume"))
+        self.world.tell(cluster.standby("resume"))
 
     def switch(self, cluster: Cluster) -> None:
         """A planned promotion, which must succeed if the standby follows a healthy source."""
@@ -221,7 +224,7 @@ class Steps:
         cluster.link.cut()
         cluster.quota_bytes = quota_bytes
         self.restart(cluster)
-        self._tell(run(cluster.command("alarm", "disarm")))
+        self.world.tell(run(cluster.command("alarm", "disarm")))
         self.world.counts["half loads"] += cluster.status()["role"] == "loading"
         source.call("kv/deleterange", **prefixed(BALLAST))
 
@@ -273,9 +276,3 @@ class Steps:
             if promotion and is_ended(promotion["id"]):
                 self._known[cluster].may_take_over = False
                 self.world.counts["undone promotions"] += 1
-
-    def _tell(self, command: subprocess.CompletedProcess[str]) -> bool:
-        """Notes what a command printed, and returns whether it succeeded."""
-        printed = " ".join((command.stdout + command.stderr).split())
-        self.world.note(f"    exit {command.returncode}: {printed[-400:]}")
-        return command.returncode == 0

@@ -1,26 +1,16 @@
-"""Three clusters and a recorder, the client that reads and writes at all of them, and the rules that it checks.
+"""Three clusters and a recorder, the client that reads and writes at all of them, and the rules that it checks."""
 
-One thread does everything. Whenever it waits, it calls `look`, so writes meet every stage of a promotion.
-"""
-
-import random
 import time
-from collections import Counter
-from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from math import inf
 
 from cluster import Cluster
-from ledger import NO_LAG, ONE_PRIMARY, PROGRESS, WHOLE_STATE, BrokenRule, Ledger, Write
-from programs import PATIENCE_SECS, Machine, metric
+from ledger import NO_LAG, ONE_PRIMARY, WHOLE_STATE, BrokenRule, Write
+from observer import Observer
+from programs import Machine, metric
 from recorder import Recorder
 
-LOOK_INTERVAL_SECS = 0.15
-# How long a sign may be wrong. The product needs about two seconds, and the rest is for a loaded machine.
-SIGN_SECS = 30
-# The same once a planted bug was hit, when the sign is known to stay wrong.
-PLANTED_SIGN_SECS = 3
 FOLLOWING = ("ROLE STANDBY", "ROLE LOADING")
 
 
@@ -42,25 +32,17 @@ class Known:
     health: str = "silent"
 
 
-class World:
+class World(Observer):
     def __init__(self, machine: Machine, seed: int) -> None:
-        self.machine = machine
+        super().__init__(machine, seed)
         self.clusters = [Cluster(name, machine) for name in "abc"]
         self.known = {cluster: Known() for cluster in self.clusters}
-        self._chance = random.Random(seed)
-        self.ledger = Ledger(self._chance)
         self.recorder = Recorder(machine, self.clusters, self.ledger)
-        self.story: list[str] = []
-        self.counts = Counter[str]()
-        self._began = time.monotonic()
 
     def close(self) -> None:
         self.recorder.close()
         for cluster in self.clusters:
             cluster.link.close()
-
-    def note(self, text: str) -> None:
-        self.story.append(f"{time.monotonic() - self._began:7.2f}  {text}")
 
     def running(self) -> list[Cluster]:
         return [cluster for cluster in self.clusters if cluster.runs]
@@ -77,29 +59,6 @@ class World:
             known.has_followed |= health in FOLLOWING
             if head:
                 self._write(cluster, head)
-
-    def wait(self, condition: Callable[[], object], limit_secs: float) -> bool:
-        deadline = time.monotonic() + limit_secs
-        while not condition():
-            if time.monotonic() > deadline:
-                return False
-            time.sleep(LOOK_INTERVAL_SECS)
-            self.look()
-        return True
-
-    def expect(self, condition: Callable[[], object], failure: str) -> None:
-        if not self.wait(condition, PATIENCE_SECS):
-            raise BrokenRule(PROGRESS, failure)
-
-    def check_sign(self, rule: str, fault: Callable[[], str | None]) -> None:
-        """Fails if a fault lasts."""
-        deadline = time.monotonic() + SIGN_SECS
-        while evidence := fault():
-            if time.monotonic() > deadline:
-                raise BrokenRule(rule, evidence)
-            if self.machine.has_hit_bug():
-                deadline = min(deadline, time.monotonic() + PLANTED_SIGN_SECS)
-            self.wait(lambda: False, 0.5)
 
     def check_signs(self) -> None:
         """Checks what an operator's monitoring shows."""

@@ -1,0 +1,170 @@
+"""The reference deployment: hosts with the members of a `keystead init` cluster, and an application's restricted profile."""
+
+import contextlib
+import json
+import shutil
+import signal
+import ssl
+import subprocess
+from http import HTTPStatus
+from http.client import HTTPException, HTTPSConnection
+from pathlib import Path
+
+from gateway import Json
+from ledger import PREFIX, PROGRESS, BrokenRule
+from programs import Machine, keystead, run
+
+USER = "app"
+# They only save disk space and CPU time.
+SETTINGS = "wal-segment-bytes: 1048576\nbcrypt-cost: 4\n"
+FORCE = "force-new-cluster: true\n"
+# A call that takes longer has an unknown outcome, which the ledger allows for.
+CALL_SECS = 3
+# With the defaults, commands take the members on a loaded machine for dead.
+TIMEOUTS = ["--dial-timeout=15s", "--command-timeout=30s"]
+
+
+class Deployment:
+    """The directory of `keystead init`, on the operator's machine."""
+
+    def __init__(self, machine: Machine) -> None:
+        self.directory = machine.directory / "cluster"
+        self.profile = self.directory / USER
+
+    def as_admin(self, *arguments: object) -> list[str]:
+        return keystead(*TIMEOUTS, "--profile", self.directory / "admin", *arguments)
+
+    def status(self, profile: str) -> subprocess.CompletedProcess[str]:
+        """It waits for a frozen member, so its limit is shorter."""
+        return run(keystead("--dial-timeout=5s", "--profile", self.directory / profile, "status"))
+
+    def members(self) -> set[str]:
+        return {file.parent.name for file in self.directory.glob("*/keystead.yaml")}
+
+    def password(self) -> str:
+        return (self.profile / "password").read_text().strip()
+
+    def provision(self, endpoint: str) -> None:
+        """Creates the application's user in a cluster that lacks it, as a provisioning script would."""
+        for words in (
+            f"role add user-{USER}",
+            f"role grant-permission user-{USER} readwrite {PREFIX} --prefix",
+            f"user add {USER}:{self.password()}",
+            f"user grant-role {USER} user-{USER}",
+        ):
+            run(self.as_admin(f"--endpoints={endpoint}", *words.split()))
+
+
+class Host:
+    """An address, a volume with a member's directory, and perhaps a process."""
+
+    def __init__(self, name: str, machine: Machine, deployment: Deployment) -> None:
+        self.name = name
+        self.ports = [machine.port() for _ in ("clients", "peers", "metrics")]
+        self.address = f"127.0.0.1:{self.ports[0]}"
+        self.endpoint = f"https://{self.address}"
+        self.peer_url = f"https://127.0.0.1:{self.ports[1]}"
+        self.directory = machine.directory / name
+        self.config = self.directory / "keystead.yaml"
+        self.data = self.directory / "data"
+        # The member that the deployment's directory has for this address.
+        self.member = ""
+        self.is_frozen = False
+        # It was killed, and has not served a read since.
+        self.has_crashed = False
+        self._machine = machine
+        self._deployment = deployment
+        self._process: subprocess.Popen[str] | None = None
+        self._connection: HTTPSConnection | None = None
+        self._token = ""
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def runs(self) -> bool:
+        return self._process is not None
+
+    def install(self, origin: Path) -> None:
+        """Replaces the whole volume with a copy of a directory."""
+        self.kill()
+        shutil.rmtree(self.directory, ignore_errors=True)
+        shutil.copytree(origin, self.directory)
+
+    def copy_to(self, target: Path) -> None:
+        """Takes a crash-consistent snapshot of the volume."""
+        self._signal(signal.SIGSTOP)
+        shutil.rmtree(target, ignore_errors=True)
+        shutil.copytree(self.directory, target)
+        self.freeze(self.is_frozen)
+
+    def wipe(self) -> None:
+        self.kill()
+        shutil.rmtree(self.data, ignore_errors=True)
+
+    def start(self) -> None:
+        self._process = self._machine.serve(self.name, keystead("serve", "--config-file", self.config))
+
+    def freeze(self, is_frozen: bool) -> None:
+        self.is_frozen = is_frozen and self.runs
+        self._signal(signal.SIGSTOP if is_frozen else signal.SIGCONT)
+
+    def kill(self, how: signal.Signals = signal.SIGKILL) -> None:
+        if self._process:
+            self.has_crashed |= how == signal.SIGKILL
+            self._signal(how)
+            self.freeze(False)
+            self._process.wait()
+        self._process, self.is_frozen = None, False
+        self._disconnect()
+
+    def exit_reason(self) -> str | None:
+        """The logged cause, once, if the process has exited by itself. A member may refuse to run, but not crash."""
+        if not self._process or (code := self._process.poll()) is None:
+            return None
+        self.kill()
+        lines = (self._machine.directory / f"{self.name}.log").read_text(errors="replace").splitlines()
+        if code < 0 or any("panicked" in line for line in lines):
+            raise BrokenRule(PROGRESS, f"{self} has crashed: {[line for line in lines if 'panicked' in line] or code}")
+        causes = [line for line in lines[-10:] if '"level":"error"' in line or "removed" in line]
+        return f"exit {code}: {(causes or lines)[-1]}"
+
+    def call(self, method: str, **request: object) -> Json | None:
+        """Calls the JSON gateway as the application. Returns `None` if the call has failed."""
+        if not self._token:
+            self._log_in()
+        status, response = self._post(method, request) if self._token else (0, {})
+        if status == HTTPStatus.FORBIDDEN:
+            self._deployment.provision(self.endpoint)
+        if status != HTTPStatus.OK:
+            self._token = ""
+        return response if status == HTTPStatus.OK else None
+
+    def _log_in(self) -> None:
+        _, response = self._post("auth/authenticate", {"name": USER, "password": self._deployment.password()})
+        if "invalid user ID" in response.get("message", ""):
+            self._deployment.provision(self.endpoint)
+        self._token = response.get("token", "")
+
+    def _post(self, method: str, request: Json) -> tuple[int, Json]:
+        if not self._connection:
+            profile = self._deployment.profile
+            tls = ssl.create_default_context(cafile=profile / "ca.crt")
+            tls.load_cert_chain(profile / "client.crt", profile / "client.key")
+            self._connection = HTTPSConnection(self.address, timeout=CALL_SECS, context=tls)
+        headers = {"Grpc-Metadata-Hasleader": "true"} | ({"Authorization": self._token} if self._token else {})
+        with contextlib.suppress(OSError, HTTPException, ValueError):
+            self._connection.request("POST", f"/v3/{method}", json.dumps(request), headers)
+            response = self._connection.getresponse()
+            return response.status, json.loads(response.read())
+        self._disconnect()
+        return 0, {}
+
+    def _disconnect(self) -> None:
+        if self._connection:
+            self._connection.close()
+        self._token = ""
+
+    def _signal(self, number: signal.Signals) -> None:
+        if self._process:
+            self._process.send_signal(number)

@@ -1,0 +1,70 @@
+"""What the checks of roles and of disaster recovery share: the ledger, the story of a run, and waiting.
+
+One thread does everything. Whenever it waits, it calls `look`, so writes meet every stage of a procedure.
+"""
+
+import random
+import subprocess
+import time
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Callable
+
+from ledger import PROGRESS, BrokenRule, Ledger
+from programs import PATIENCE_SECS, Machine
+
+LOOK_INTERVAL_SECS = 0.15
+# How long a sign may be wrong. The product needs about two seconds, and the rest is for a loaded machine.
+SIGN_SECS = 30
+# The same once a planted bug was hit, when the sign is known to stay wrong.
+PLANTED_SIGN_SECS = 3
+
+
+class Observer(ABC):
+    def __init__(self, machine: Machine, seed: int) -> None:
+        self.machine = machine
+        self._chance = random.Random(seed)
+        self.ledger = Ledger(self._chance)
+        self.story: list[str] = []
+        self.counts = Counter[str]()
+        self._began = time.monotonic()
+
+    @abstractmethod
+    def look(self) -> None:
+        """Reads and writes everywhere once, and checks the results."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Releases what the machine does not own."""
+
+    def note(self, text: str) -> None:
+        self.story.append(f"{time.monotonic() - self._began:7.2f}  {text}")
+
+    def tell(self, command: subprocess.CompletedProcess[str]) -> bool:
+        """Notes what a command printed, and returns whether it succeeded."""
+        printed = " ".join((command.stdout + command.stderr).split())
+        self.note(f"    exit {command.returncode}: {printed[-400:]}")
+        return command.returncode == 0
+
+    def wait(self, condition: Callable[[], object], limit_secs: float) -> bool:
+        deadline = time.monotonic() + limit_secs
+        while not condition():
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(LOOK_INTERVAL_SECS)
+            self.look()
+        return True
+
+    def expect(self, condition: Callable[[], object], failure: str) -> None:
+        if not self.wait(condition, PATIENCE_SECS):
+            raise BrokenRule(PROGRESS, failure)
+
+    def check_sign(self, rule: str, fault: Callable[[], str | None]) -> None:
+        """Fails if a fault lasts."""
+        deadline = time.monotonic() + SIGN_SECS
+        while evidence := fault():
+            if time.monotonic() > deadline:
+                raise BrokenRule(rule, evidence)
+            if self.machine.has_hit_bug():
+                deadline = min(deadline, time.monotonic() + PLANTED_SIGN_SECS)
+            self.wait(lambda: False, 0.5)

@@ -1,0 +1,235 @@
+"""What the operator of the reference deployment does, and the faults. All commands are from docs/disaster-recovery.md.
+
+A step's first word names a method of `RecoverySteps`, and the others are its arguments.
+"""
+
+import signal
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+
+from deployment import FORCE, SETTINGS, USER, Host
+from gateway import Json
+from histories import Histories, Volume
+from ledger import PREFIX, PROGRESS, BrokenRule, Write
+from programs import PATIENCE_SECS, keystead, run
+
+BUMP = ["--bump-revision=1000000000", "--mark-compacted"]
+# How long the operator waits for members before it treats them as lost. If that is too short, it only repairs more.
+DIAGNOSIS_SECS = 5
+# Each round of a repair recovers the cluster or replaces one member.
+REPAIR_ROUNDS = 12
+
+
+class RecoverySteps:
+    def __init__(self, world: Histories) -> None:
+        self.world = world
+        self.snapshots: list[tuple[Path, Write]] = []
+        self.copies: dict[Host, Volume] = {}
+        self._deployment = world.deployment
+        self._volumes = world.volumes
+
+    def take(self, step: str) -> None:
+        """`kill a b` stands for `kill a, kill b`, but no read comes between the two."""
+        self.world.note(step)
+        verb, *words = step.split()
+        hosts = {host.name: host for host in self._volumes}
+        rest = [word for word in words if word not in hosts]
+        for subject in [[hosts[word]] for word in words if word in hosts] or [[]]:
+            getattr(self, verb)(*subject, *rest)
+        self.world.counts["steps"] += 1
+        self.world.look()
+
+    # Procedures
+
+    def init(self) -> None:
+        hosts, directory = self.world.hosts, self._deployment.directory
+        self._must(run(keystead("init", directory, *(host.address for host in hosts))))
+        for number, host in enumerate(hosts, start=1):
+            host.member = f"m{number}"
+            with (directory / host.member / "keystead.yaml").open("a") as config:
+                config.write(SETTINGS)
+            host.install(directory / host.member)
+            host.start()
+        user = ["cert", "user", directory, USER, "--prefix", PREFIX, "--gateway"]
+        self._must(run(self._deployment.as_admin(f"--command-timeout={PATIENCE_SECS}s", *user)))
+        self.world.expect(lambda: all(self._volumes[host].head.parent for host in hosts), "the cluster does not start")
+
+    def save(self, host: Host) -> None:
+        file, head = self.world.machine.directory / f"snapshot-{len(self.snapshots)}.db", self._volumes[host].head
+        if self._operate(self._deployment.as_admin(f"--endpoints={host.endpoint}", "snapshot", "save", file)):
+            self.snapshots.append((file, head))
+
+    def restore(self, host: Host, snapshot: str = "-1", how: str = "") -> None:
+        """Restores a snapshot with the member's configuration file, or `alone` with only its data directory."""
+        file, head = self.snapshots[int(snapshot)]
+        host.wipe()
+        target = ["--data-dir", host.data] if how == "alone" else ["--config-file", host.config]
+        self._must(run(keystead("snapshot", "restore", file, *target, *BUMP)))
+        self._volumes[host] = replace(self.world.new_volume(head), is_restored_alone=how == "alone")
+        self.world.counts["restores"] += 1
+
+    def recover(self, host: Host) -> bool:
+        self.stop(host)
+        # Without reads in the meantime, so that `others` is what the command has seen.
+        command = run(keystead("recover", "--config-file", host.config, "--yes"))
+        if not self.world.tell(command):
+            return False
+        head = self._volumes[host].head
+        for other in self.world.hosts:
+            theirs = self._volumes[other].head
+            if f"{other.peer_url}): it is running, and has no newer writes" in command.stderr and theirs.includes(head):
+                head = theirs
+        self._volumes[host] = replace(self.world.new_volume(head), was_forced=True)
+        self.world.counts["recoveries"] += 1
+        return True
+
+    def force(self, host: Host) -> None:
+        """Stops the member, and puts etcd's flag into its configuration file for good."""
+        self.stop(host)
+        host.config.write_text(host.config.read_text().replace(FORCE, "") + FORCE)
+
+    def replace(self, host: Host, old: str = "") -> None:
+        """Puts a new member on the host, in the place of its own or the `old` one."""
+        host.kill()
+        directory, before = self._deployment.directory, self._deployment.members()
+        if self._operate(
+            self._deployment.as_admin("cert", "member", directory, host.address, "--replace", old or host.member)
+        ):
+            (host.member,) = self._deployment.members() - before
+            self.reinstall(host)
+            self._volumes[host] = self.world.new_volume(self.world.ledger.empty)
+            self.world.counts["replacements"] += 1
+            self.start(host)
+
+    def reinstall(self, host: Host) -> None:
+        """Copies the member's directory to an empty volume."""
+        host.install(self._deployment.directory / host.member)
+        self.wipe(host)
+
+    def repair(self) -> None:
+        """Follows the guide until three members serve one history, and `keystead status` agrees."""
+        hosts = self.world.hosts
+        self.world.spare.kill()
+        for host in hosts:
+            host.freeze(False)
+            self.start(host)
+        for _ in range(REPAIR_ROUNDS):
+            self.world.wait(lambda: all(host in self.world.serving or not host.runs for host in hosts), DIAGNOSIS_SECS)
+            self.world.look()
+            self.check()
+            for _, other in self.world.splits():
+                self.take(f"stop {other}")
+            serving = [host for host in hosts if host in self.world.serving]
+            if serving == hosts and self.world.tell(self._deployment.status("admin")):
+                self.world.counts["repairs"] += 1
+                return
+            if not serving:
+                self._regain_quorum()
+            elif serving != hosts:
+                self._replace_one([host for host in hosts if host not in serving], serving[0])
+        raise BrokenRule(PROGRESS, "the guide does not lead to a healthy cluster")
+
+    # Faults
+
+    def start(self, host: Host) -> None:
+        if host.runs:
+            return
+        volume = self._volumes[host]
+        if FORCE in host.config.read_text() and not volume.was_forced:
+            forced = self.world.new_volume(volume.head)
+            self._volumes[host] = replace(forced, was_forced=True, has_forgotten=volume.has_forgotten)
+        self.world.serving.discard(host)
+        host.start()
+
+    def stop(self, host: Host) -> None:
+        host.kill(signal.SIGTERM)
+
+    def kill(self, host: Host) -> None:
+        host.kill()
+
+    def freeze(self, host: Host) -> None:
+        host.freeze(True)
+
+    def thaw(self, host: Host) -> None:
+        host.freeze(False)
+
+    def wipe(self, host: Host) -> None:
+        host.wipe()
+        self.world.forget(host, Volume(self._volumes[host].history, self.world.ledger.empty))
+
+    def copy(self, host: Host) -> None:
+        host.copy_to(self._copy_of(host))
+        self.copies[host] = replace(self._volumes[host])
+
+    def revert(self, host: Host) -> None:
+        """Takes the volume back to its last copy, as the restore of a virtual machine does."""
+        host.install(self._copy_of(host))
+        self.world.forget(host, self.copies[host])
+
+    def clone(self, host: Host) -> None:
+        """Starts a copy of the volume at the spare address."""
+        spare = self.world.spare
+        spare.kill()
+        host.copy_to(spare.directory)
+        config = spare.config.read_text()
+        for old, new in zip(host.ports, spare.ports, strict=True):
+            config = config.replace(f":{old}'", f":{new}'").replace(f":{old},", f":{new},")
+        spare.config.write_text(config)
+        self.world.forget(spare, self._volumes[host])
+        self.start(spare)
+
+    # Waiting and checking
+
+    def pause(self, secs: str) -> None:
+        self.world.wait(lambda: False, float(secs))
+
+    def check(self) -> None:
+        self.world.check()
+
+    def until(self, host: Host, state: str) -> None:
+        """Waits until the host `serves` a new write, has `stopped`, or has done one of the two, `either`."""
+        newest = len(self.world.ledger.writes)
+
+        def is_reached() -> bool:
+            serves = host in self.world.serving and self._volumes[host].head.number >= newest
+            return {"serves": serves, "stopped": not host.runs, "either": serves or not host.runs}[state]
+
+        self.world.expect(is_reached, f"{host} has not reached the state '{state}'")
+
+    def _regain_quorum(self) -> None:
+        """Recovers the member with the newest data that accepts it, or else restores all members."""
+        for host in sorted(self.world.hosts, key=lambda it: -self._volumes[it].head.number):
+            self.world.note(f"recover {host}")
+            is_recovered = self.recover(host)
+            self.start(host)
+            if is_recovered:
+                self.take(f"until {host} either")
+                return
+        if not self.world.wait(lambda: self.world.serving, DIAGNOSIS_SECS):
+            for step in ("reinstall a b c", "restore a b c", "start a b c", "until a b c serves"):
+                self.take(step)
+
+    def _replace_one(self, lost: list[Host], survivor: Host) -> None:
+        members: list[Json] = (survivor.call("cluster/member/list") or {}).get("members", [])
+        listed = {host: member for host in lost for member in members if host.peer_url in member["peerURLs"]}
+        # The cluster accepts no second learner.
+        host = min(lost, key=lambda it: (not listed.get(it, {}).get("isLearner"), it not in listed))
+        old = listed.get(host, {}).get("name", "")
+        self.take(f"replace {host} {old}".strip())
+        self.take(f"until {host} either")
+
+    def _copy_of(self, host: Host) -> Path:
+        return host.directory.with_suffix(".copy")
+
+    def _operate(self, command: list[str]) -> bool:
+        """Runs a command while the application goes on, and returns whether it succeeded."""
+        process = self.world.machine.begin(command)
+        self.world.wait(lambda: process.poll() is not None, 2 * PATIENCE_SECS)
+        process.kill()
+        output, errors = process.communicate()
+        return self.world.tell(subprocess.CompletedProcess(command, process.returncode, output, errors))
+
+    def _must(self, command: subprocess.CompletedProcess[str]) -> None:
+        if not self.world.tell(command):
+            raise BrokenRule(PROGRESS, f"a command of the manual has failed: {command.stderr}")
