@@ -1,8 +1,10 @@
 //! Single faults at critical moments, on Keystead and on real etcd, if it can be built. `chaos` tests random faults.
 
+mod auto_start;
 mod bootstrap;
 mod disk;
 mod etcd_peers;
+mod histories;
 mod leader;
 mod leases;
 mod links;

@@ -8,16 +8,16 @@ use keystead_tests::{Cluster, Kind, Server, eventually};
 
 use super::{TIMING, get, put_eventually};
 
-async fn three_members() -> Cluster {
+pub(super) async fn three_members() -> Cluster {
     let cluster = Cluster::start(Kind::Keystead, 3, &TIMING).await;
     cluster.expect("only etcd may be missing")
 }
 
-fn data(server: &Server) -> PathBuf {
+pub(super) fn data(server: &Server) -> PathBuf {
     server.flag("--data-dir").into()
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(copied.expect("cp runs").success());
 }
@@ -30,7 +30,7 @@ fn exchange(one: &Path, other: &Path) {
 }
 
 /// Starts a member, which must fail with `reason`.
-async fn stops(server: &mut Server, reason: &str) {
+pub(super) async fn stops(server: &mut Server, reason: &str) {
     let logged = server.log().len();
     server.launch();
     let status = eventually("the member's end", async || server.ended()).await;

@@ -36,6 +36,10 @@ coverage! {
     /// Answered renewals.
     leases_renewed,
     leases_expired,
+    /// Checkpoints of leases that were written or cleared.
+    lease_checkpoints,
+    /// Abandoned leases that expired although the leader kept changing.
+    leases_expired_between_leaders,
     /// Lease clocks that jumped forward.
     clocks_jumped,
     /// Terms with a leader.
@@ -77,6 +81,8 @@ coverage! {
     silent_leaders_replaced,
     /// Leaders that were replaced at once while they ran and renewed a lease.
     rejected_leaders_replaced,
+    /// Rolling restarts of proxies in front of the peer ports, without an election.
+    proxies_restarted,
     /// Clusters that served under one leader while all their disks were slow.
     all_disks_slow,
     /// Members that stopped because they ran on an older copy of their data.

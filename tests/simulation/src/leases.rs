@@ -2,9 +2,10 @@
 //!
 //! When a grant or renewal is answered, the TTL counts from when the client sent the request. The lease must not end before, and after
 //! its end no renewal may succeed. Time is measured on the clock of the leader that ended the lease: clocks run at different speeds
-//! and jump forward, as after a freeze. A long jump must not count.
+//! and jump forward, as after a freeze. A long jump must not count. A checkpoint carries time from one clock to another, so then
+//! the fastest clock counts, with the jumps of all.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::LeaseGrantRequest;
@@ -17,12 +18,15 @@ use crate::load::{record, write_leased};
 use crate::plan::Plan;
 use crate::world::{Facts, World};
 
-const MAX_TTL_SECS: i64 = 3;
+pub const MAX_TTL_SECS: i64 = 3;
 /// The precision of recorded times.
 const TOLERANCE_MS: u64 = 2;
 /// A jump beyond this length is a freeze, of which a lease may lose only `FREEZE_COST_MS`.
 const FREEZE_MS: u64 = 750;
 const FREEZE_COST_MS: u64 = 250;
+
+/// The milliseconds that the fastest clock counts per second of simulated time.
+const MAX_SPEED: u64 = 1050;
 
 /// The clock of a host. It continues while the member is down.
 #[derive(Clone, Debug)]
@@ -38,7 +42,7 @@ impl SimulatedClock {
     pub fn of(seed: u64, at: usize) -> Self {
         let mut random = fastrand::Rng::with_seed(seed ^ 0xc10c ^ ((at as u64) << 32));
         Self {
-            speed: random.u64(950..=1050),
+            speed: random.u64(950..=MAX_SPEED),
             jumps: Vec::new(),
         }
     }
@@ -93,6 +97,8 @@ pub struct Leases {
     renewed: BTreeMap<i64, (u64, u64)>,
     /// For each lease: when it ended, and the host whose clock decided it.
     ended: BTreeMap<i64, (u64, usize)>,
+    /// The leases that have had a checkpoint.
+    checkpointed: BTreeSet<i64>,
 }
 
 impl Leases {
@@ -115,6 +121,10 @@ impl Facts {
     /// Records the leases that an entry of `term` revokes.
     pub fn check_leases(&mut self, term: u64, changes: &[LeaseChange]) {
         for change in changes {
+            if let LeaseChange::Checkpointed { id, .. } = *change {
+                self.leases.checkpointed.insert(id);
+                self.coverage.lease_checkpoints += 1;
+            }
             let LeaseChange::Revoked { id } = *change else {
                 continue;
             };
@@ -147,7 +157,11 @@ impl Facts {
         else {
             return;
         };
-        let clock = &self.hosts[*by].clock;
+        let mut clock = self.hosts[*by].clock.clone();
+        if self.leases.checkpointed.contains(&id) {
+            let jumps = self.hosts.iter().flat_map(|host| host.clock.jumps.clone());
+            (clock.speed, clock.jumps) = (MAX_SPEED, jumps.collect());
+        }
         let lived = clock.counted(*sent, *ended);
         if lived + TOLERANCE_MS < *ttl {
             self.violated(format!(
@@ -200,7 +214,7 @@ pub async fn hold(world: &World, id: i64, consensus: &Consensus, renewals: &Rene
 }
 
 /// Grants a lease. Returns whether that was acknowledged.
-async fn grant(world: &World, id: i64, ttl: i64, consensus: &Consensus) -> bool {
+pub async fn grant(world: &World, id: i64, ttl: i64, consensus: &Consensus) -> bool {
     let sent = world.lock().now_ms;
     let request = LeaseGrantRequest { id, ttl };
     let granted = consensus.propose_one(record(RecordKind::LeaseGrant, &request));

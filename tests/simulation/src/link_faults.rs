@@ -28,16 +28,19 @@ pub enum LinkFault {
     Stalled,
     /// A firewall resets connections at their next message, and refuses new ones.
     Rejected,
+    /// The same for the connections that the first host dials, as if a proxy in front of the second one had stopped.
+    PortClosed,
 }
 
 impl LinkFault {
-    pub const ALL: [LinkFault; 6] = [
+    pub const ALL: [LinkFault; 7] = [
         LinkFault::Late,
         LinkFault::Cut,
         LinkFault::Silent,
         LinkFault::SmallReads,
         LinkFault::Stalled,
         LinkFault::Rejected,
+        LinkFault::PortClosed,
     ];
 }
 
@@ -83,7 +86,8 @@ impl LinkFaults {
     fn between(&self, (a, b): Endpoints) -> Vec<LinkFault> {
         let active = self.active.borrow();
         let here = active.iter().filter(|it| {
-            it.between == (a, b) || (it.between == (b, a) && it.fault != LinkFault::Stalled)
+            let is_one_way = matches!(it.fault, LinkFault::Stalled | LinkFault::PortClosed);
+            it.between == (a, b) || (it.between == (b, a) && !is_one_way)
         });
         here.map(|it| it.fault).collect()
     }
@@ -107,7 +111,9 @@ impl NetworkFaults for LinkFaults {
                     (|it| &mut it.connections_silent, Fate::Swallowed)
                 }
                 LinkFault::Stalled => (|it| &mut it.connections_stalled, Fate::Swallowed),
-                LinkFault::Rejected => (|it| &mut it.connections_cut, Fate::Cut(0)),
+                LinkFault::Rejected | LinkFault::PortClosed => {
+                    (|it| &mut it.connections_cut, Fate::Cut(0))
+                }
                 _ => continue,
             };
             let mut facts = self.world.lock();
@@ -119,7 +125,8 @@ impl NetworkFaults for LinkFaults {
     }
 
     fn refuses(&self, ends: Endpoints) -> bool {
-        self.between(ends).contains(&LinkFault::Rejected)
+        let refuses = |fault| matches!(fault, LinkFault::Rejected | LinkFault::PortClosed);
+        self.between(ends).into_iter().any(refuses)
     }
 
     fn piece(&self, ends: Endpoints) -> usize {

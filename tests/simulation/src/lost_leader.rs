@@ -1,17 +1,25 @@
-//! Followers that lose their leader, and the rules for it. Each run has the first case, and one of the others:
+//! Followers that lose their leader, and the rules for it. Each run has the first case, one of the next three, and one of the
+//! last two:
 //!
 //! | case | rule |
 //! |---|---|
 //! | one follower after the other cannot connect with the leader | the term stays |
 //! | the leader's process dies | another member leads the next term, sooner than the election timeout allows |
-//! | the leader's host falls silent | the term stays for most of the election timeout, then another member leads |
+//! | the leader's host falls silent | the term stays for most of the election timeout, then another member leads and serves the waiting reads |
 //! | a firewall rejects all connections of a leader that renews a lease | another member leads as soon, and the lease lasts |
+//! | the proxies in front of the peer ports restart one by one | the term stays |
+//! | the leadership moves several times per TTL | an abandoned lease expires |
 
 use crate::faults::crash;
 use crate::network::Network;
 use crate::plan::Plan;
 use crate::scenario::{SERVICE_MS, Scenario};
 use crate::world::{Command, Facts};
+
+/// The time between two leadership transfers, far below the TTL of the abandoned lease.
+const TERM_MS: u64 = 700;
+/// Enough terms for two restarts of the TTL and its countdown.
+const TERMS: usize = 16;
 
 impl Scenario<'_, '_> {
     /// Runs the cases that the seed chooses. Afterwards all members run and are connected.
@@ -23,7 +31,55 @@ impl Scenario<'_, '_> {
             1 => self.silent_host(),
             _ => self.rejected_leader(network),
         }?;
-        self.wait(5 * self.election_ms())
+        self.wait(5 * self.election_ms())?;
+        match seed / 2 % 2 {
+            0 => self.restarted_proxies(network),
+            _ => self.restless_leadership(),
+        }
+    }
+
+    fn restarted_proxies(&mut self, network: &mut Network) -> Option<()> {
+        let leader = self.leader()?;
+        let (term, election_ms) = (self.term(), self.election_ms());
+        // With slower links, the leader cannot connect again in the time that its followers allow.
+        if 30 * self.world.lock().plan.latency_ms > election_ms {
+            return Some(());
+        }
+        for at in self.others(leader).into_iter().chain([leader]) {
+            network.close_port(self.sim, at, &self.others(at));
+            self.write_through(&[leader]);
+            self.wait(election_ms / 2)?;
+            network.heal(self.sim);
+            self.wait(election_ms)?;
+            self.require("a healthy leader stays", 1, |it| highest_term(it) == term)?;
+        }
+        self.world.lock().coverage.proxies_restarted += 1;
+        Some(())
+    }
+
+    fn restless_leadership(&mut self) -> Option<()> {
+        let (leader, lease) = (self.leader()?, self.world.lock().leases.new_id());
+        self.world.lock().send(leader, Command::AbandonLease(lease));
+        self.require("the lease is granted", SERVICE_MS, |it| {
+            it.leases.is_granted(lease)
+        })?;
+        for nth in 0..TERMS {
+            if self.world.lock().leases.has_ended(lease) {
+                break;
+            }
+            let leader = self.leader()?;
+            let others = self.others(leader);
+            let successor = Plan::id(others[nth % others.len()]);
+            self.world
+                .lock()
+                .send(leader, Command::MoveLeader(successor));
+            self.wait(TERM_MS)?;
+        }
+        self.require("the abandoned lease expires", 1, |it| {
+            it.leases.has_ended(lease)
+        })?;
+        self.world.lock().coverage.leases_expired_between_leaders += 1;
+        Some(())
     }
 
     fn lone_followers(&mut self, network: &mut Network) -> Option<()> {
@@ -64,6 +120,16 @@ impl Scenario<'_, '_> {
         self.wait(self.election_ms() * 3 / 4)?;
         self.require("silence takes the timeout", 1, |it| {
             highest_term(it) == term
+        })?;
+        for other in &others {
+            let mut facts = self.world.lock();
+            facts.hosts[*other].reads_done = 0;
+            facts.send(*other, Command::Read);
+        }
+        self.leader()?;
+        let limit_ms = self.election_ms() / 4 + 10 * self.world.lock().plan.latency_ms + 50;
+        self.require("reads do not wait for the old leader", limit_ms, |it| {
+            others.iter().all(|at| it.hosts[*at].reads_done > 0)
         })?;
         self.write_through(&others);
         self.require_writes(&others)?;

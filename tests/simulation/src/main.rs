@@ -10,6 +10,7 @@
 //!
 //! A seed determines a run completely. `cargo run -p keystead-simulation -- --seed N` repeats it, and `--verbose` logs every event.
 
+mod auto_start;
 mod coverage;
 mod disk;
 mod faults;
@@ -45,6 +46,9 @@ pub(crate) struct Arguments {
     /// Log every event of the run.
     #[arg(long, requires = "seed")]
     verbose: bool,
+    /// Simulate the start mode `auto` instead of a cluster under faults.
+    #[arg(long, requires = "seed")]
+    auto_start: bool,
     /// The number of fixed seeds to run, starting with 1.
     #[arg(long, default_value_t = 50)]
     pub(crate) fixed: u64,
@@ -62,6 +66,7 @@ pub(crate) struct Arguments {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let passed = match arguments.seed {
+        Some(seed) if arguments.auto_start => run_auto_start(seed, arguments.verbose),
         Some(seed) => run_seed(seed, arguments.verbose),
         None => seeds::run(&arguments),
     };
@@ -73,6 +78,15 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn run_auto_start(seed: u64, verbose: bool) -> anyhow::Result<bool> {
+    randomness::seed(seed);
+    let violations = auto_start::run(&Plan::of(seed), run::directory()?.path(), verbose);
+    for violation in &violations {
+        println!("violation with --auto-start --seed {seed}: {violation}");
+    }
+    Ok(violations.is_empty())
 }
 
 /// Runs one seed. Returns whether it kept all rules.

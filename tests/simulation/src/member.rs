@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_raft::simulation::{Environment, Inspector};
 use keystead_raft::{Consensus, Observer, ResponseFuture};
-use keystead_server::lease::{self, Lessor, Renewals, Revocations, RunningClock};
+use keystead_server::lease::{self, Checkpoints, Lessor, Renewals, Revocations, RunningClock};
 use keystead_state::{Applied, Reader, Refusal};
 use keystead_storage::wal::EntryId;
 
@@ -65,6 +65,9 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
             lessor.adopt(|| reader.leases());
             let revocations = Revocations::new(consensus.clone());
             tokio::task::spawn_local(lease::reap(lessor.clone(), revocations));
+            let checkpoints = Checkpoints::new(consensus.clone());
+            tokio::task::spawn_local(lease::checkpoint(lessor.clone(), checkpoints));
+            tokio::task::spawn_local(lease::monitor_leader(lessor.clone(), consensus.clone()));
             let timeout = Duration::from_secs(5) + 2 * election;
             let renewals = Renewals::new(consensus.clone(), lessor, election, timeout);
             let lease_client =
@@ -141,6 +144,11 @@ async fn run_command(
             leases::hold(&world, *id, &consensus, &renewals).await;
             Ok(())
         }
+        Command::AbandonLease(id) => {
+            leases::grant(&world, *id, leases::MAX_TTL_SECS, &consensus).await;
+            Ok(())
+        }
+        Command::Read => consensus.read_barrier().await,
         Command::Defragment => consensus.defragment().await.map_err(|_| Refusal::Stopped),
         Command::ClearAlarms => {
             load::clear_alarms(&world, &consensus, &reader).await;
@@ -162,7 +170,8 @@ async fn run_command(
             Command::ChangeMembers(change) => facts.members_changed(&change),
             Command::Write => facts.hosts[at].final_write_done = true,
             Command::Defragment => facts.coverage.defragmentations += 1,
-            Command::ClearAlarms | Command::HoldLease(_) => {}
+            Command::Read => facts.hosts[at].reads_done += 1,
+            Command::ClearAlarms | Command::HoldLease(_) | Command::AbandonLease(_) => {}
             Command::Stop => {
                 facts.coverage.clean_stops += 1;
                 facts.hosts[at].stopped = true;

@@ -178,6 +178,18 @@ impl Network {
         }
     }
 
+    /// Resets and refuses the connections that `others` dial to `at`.
+    pub fn close_port(&mut self, sim: &Sim<'_>, at: usize, others: &[usize]) {
+        self.world
+            .lock()
+            .note(|| format!("the port of m{at} is closed"));
+        for other in others {
+            let between = (sim.lookup(Plan::host(*other)), sim.lookup(Plan::host(at)));
+            self.link_faults
+                .start(LinkFault::PortClosed, between, u64::MAX);
+        }
+    }
+
     /// Starts a connection fault between two hosts.
     pub fn disturb(
         &mut self,

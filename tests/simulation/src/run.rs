@@ -153,7 +153,7 @@ fn check_service(world: &World, sim: &mut Sim<'_>, dirs: &Path, fault: &LastingF
 }
 
 /// Creates the directory in memory if possible, because the store syncs each commit.
-fn directory() -> std::io::Result<TempDir> {
+pub fn directory() -> std::io::Result<TempDir> {
     let memory = Path::new("/dev/shm");
     let prefix = "keystead-simulation-";
     tempfile::Builder::new()

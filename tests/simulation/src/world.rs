@@ -61,6 +61,8 @@ pub struct Host {
     /// Each member must write once after the faults have ended.
     pub final_write_sent: bool,
     pub final_write_done: bool,
+    /// The commands `Read` that have succeeded.
+    pub reads_done: u64,
     /// When a clean stop began.
     pub stopping: Option<u64>,
     pub stopped: bool,
@@ -93,6 +95,10 @@ pub enum Command {
     Write,
     /// Grant the lease with this id, and renew it as often as possible until it has ended.
     HoldLease(i64),
+    /// Grant the lease with this id, and never renew it.
+    AbandonLease(i64),
+    /// Make one linearizable read.
+    Read,
     /// Stop cleanly, as after SIGTERM.
     Stop,
     Defragment,
@@ -123,6 +129,7 @@ impl Host {
             commands: Arc::default(),
             final_write_sent: false,
             final_write_done: false,
+            reads_done: 0,
             stopping: None,
             stopped: false,
             applied: None,

@@ -31,6 +31,14 @@ fn a_few_seeds_keep_the_rules() {
 }
 
 #[test]
+fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
+    let seeds = if keystead_harness::is_long() { 200 } else { 2 };
+    for seed in 1..=seeds {
+        assert!(simulate(&["--auto-start", "--seed", &seed.to_string()]).success());
+    }
+}
+
+#[test]
 fn many_seeds_keep_the_rules_and_reach_every_situation() {
     if std::env::var_os("KEYSTEAD_TEST_LONG").is_none() {
         return keystead_harness::skip("only the long run tries new seeds");
