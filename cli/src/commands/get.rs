@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::Args;
-use keystead_client::{Client, KeyRange, Order, Range, Sort, SortBy};
+use keystead_client::{Client, KeyRange, Order, Range, RangeResult, Scan, Sort, SortBy};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes, warn_about_extra_args};
@@ -53,6 +53,9 @@ pub struct Get {
     /// Print only the values. Needs --write-out=simple
     #[arg(long)]
     print_value_only: bool,
+    /// Read the keys in chunks, for a range of any size. Allows no other sort order and no revision filters
+    #[arg(long)]
+    stream: bool,
     /// Only keys created at or after this revision or time
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
     min_create_rev: Past,
@@ -70,7 +73,17 @@ pub struct Get {
 impl Get {
     pub async fn run(mut self, mut context: Context) -> Result<()> {
         self.look_up_times(&context.client).await?;
-        let result = context.client.range(self.range()?).await?;
+        let range = self.range()?;
+        let is_streamed = self.stream && !self.count_only;
+        if is_streamed {
+            check_streamable(&range)?;
+        }
+        // A stream takes only its header and count from this response.
+        let first = Range {
+            count_only: self.count_only || is_streamed,
+            ..range.clone()
+        };
+        let mut result = context.client.range(first).await?;
         if self.count_only && context.printer.format != Format::Fields {
             return Err(CommandError::arguments(
                 "--count-only is only for `--write-out=fields`",
@@ -82,6 +95,14 @@ impl Get {
             ));
         }
         context.printer.value_only = self.print_value_only;
+        if is_streamed {
+            stream(&context, range, &mut result).await?;
+        } else if result.more && (result.kvs.len() as i64) < self.limit {
+            anstream::eprintln!(
+                "Warning: only {} keys fit in the member's memory budget; use --stream to read up to the limit",
+                result.kvs.len()
+            );
+        }
         context.print(&Answer::Range(&result))
     }
 
@@ -171,6 +192,55 @@ impl Get {
             }),
         })
     }
+}
+
+/// Reads the keys that `result` has counted. The simple format prints them as they arrive. The others print one message, so
+/// the keys are added to `result`.
+async fn stream(context: &Context, range: Range, result: &mut RangeResult) -> Result<()> {
+    result.more = (1..result.count).contains(&range.limit);
+    let wanted = if result.more {
+        range.limit
+    } else {
+        result.count
+    };
+    let mut left = usize::try_from(wanted).unwrap_or(usize::MAX);
+    let mut scanner = context.client.scan(Scan {
+        revision: match range.revision {
+            0 => result.header.revision,
+            revision => revision,
+        },
+        keys_only: range.keys_only,
+        serializable: range.serializable,
+        ..Scan::new(range.keys)
+    });
+    while left > 0
+        && let Some(mut kvs) = scanner.next_batch().await?
+    {
+        kvs.truncate(left);
+        left -= kvs.len();
+        result.kvs.append(&mut kvs);
+        if context.printer.format == Format::Simple {
+            context.print(&Answer::Range(result))?;
+            result.kvs.clear();
+        }
+    }
+    Ok(())
+}
+
+fn check_streamable(range: &Range) -> Result<()> {
+    let is_sorted = |sort: &Sort| sort.by != SortBy::Key || sort.order != Order::Ascending;
+    let filters = [
+        range.min_mod_revision,
+        range.max_mod_revision,
+        range.min_create_revision,
+        range.max_create_revision,
+    ];
+    if range.sort.as_ref().is_some_and(is_sorted) || filters != [0; 4] {
+        return Err(CommandError::arguments(
+            "`--stream` supports neither custom sort orders nor revision filters",
+        ));
+    }
+    Ok(())
 }
 
 /// Builds the key range of `get`, `del` and similar commands.

@@ -71,7 +71,7 @@ async fn stream(
 }
 
 fn refuse_unsupported_options(request: &RangeRequest) -> Result<(), GrpcStatus> {
-    if request.sort_order() != SortOrder::None || request.sort_target() != SortTarget::Key {
+    if request.sort_order() == SortOrder::Descend || request.sort_target() != SortTarget::Key {
         return Err(GrpcStatus::STREAM_SORT);
     }
     let filters = [

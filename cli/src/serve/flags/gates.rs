@@ -1,5 +1,5 @@
 //! `--feature-gates`: etcd's switches for new features. A gate has an effect, or the log says why it
-//! has none. Gates for features that are missing here cannot be turned on.
+//! has none.
 
 use std::collections::BTreeMap;
 
@@ -84,7 +84,10 @@ const GATES: &[(&str, Opens)] = &[
         "LeaseCheckpointPersist",
         Opens::Alpha(|gates| &mut gates.lease_checkpoint_persist),
     ),
-    ("PriorityRequest", Opens::Missing("priority among requests")),
+    (
+        "PriorityRequest",
+        Opens::Nothing("lease revocations always have priority over puts"),
+    ),
     (
         "SetMemberLocalAddr",
         Opens::Alpha(|gates| &mut gates.set_member_local_addr),
@@ -112,8 +115,6 @@ enum Opens {
     Nothing(&'static str),
     /// Turns on this alpha feature of etcd.
     Alpha(fn(&mut Gates) -> &mut bool),
-    /// The feature is missing.
-    Missing(&'static str),
 }
 
 /// The gates that have an effect.
@@ -135,7 +136,7 @@ pub struct Gates {
 /// Reads the feature gates, including their older flags.
 ///
 /// # Errors
-/// etcd's messages, or a gate for a missing feature.
+/// etcd's messages.
 pub fn of(given: &Given) -> Result<Gates, Refusal> {
     let gates = Choices::read(given)?.gates();
     if gates.lease_checkpoint_persist && !gates.lease_checkpoint {
@@ -197,7 +198,7 @@ impl Choices {
         Ok(choices)
     }
 
-    /// Adds one value of the flag. Refuses unknown gates and those for missing features.
+    /// Adds one value of the flag. Refuses unknown gates.
     fn add(&mut self, text: &str) -> Result<(), String> {
         for gate in text.split(',').filter(|gate| !gate.is_empty()) {
             let Some((name, on)) = gate.split_once('=') else {
@@ -209,9 +210,6 @@ impl Choices {
             })?;
             match GATES.iter().find(|(known, _)| *known == name) {
                 None => return Err(format!("unrecognized feature gate: {name}")),
-                Some((_, Opens::Missing(what))) if on => {
-                    return Err(format!("this version has no {what}"));
-                }
                 Some((known, _)) => self.named.insert(known, on),
             };
         }
@@ -283,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_gates_and_gates_for_missing_features_are_refused() {
+    fn unknown_gates_and_invalid_values_are_refused() {
         assert_eq!(read(""), Ok(Gates::default()));
         let opened = Gates {
             initial_corrupt_check: true,
@@ -299,10 +297,6 @@ mod tests {
             (
                 "AllBeta=on",
                 "invalid value of AllBeta=on, err: strconv.ParseBool: parsing \"on\": invalid syntax",
-            ),
-            (
-                "PriorityRequest=true",
-                "this version has no priority among requests",
             ),
         ] {
             assert_eq!(read(text), Err(reason.to_owned()));
