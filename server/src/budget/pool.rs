@@ -1,4 +1,7 @@
 //! One part of the budget: a number of bytes that threads take and give back. Waiting takers are served in order.
+//!
+//! The first taker in the queue may wait long, for memory that a slow client holds. So later takers that fit overtake it,
+//! as long as they cannot starve it.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -21,9 +24,13 @@ pub struct Pool(Arc<Counts>);
 #[derive(Debug, Default)]
 struct Counts {
     limit_bytes: usize,
-    /// `used_bytes` and `waiting` change only under this lock.
+    /// The sizes and `waiting` change only under this lock.
     queue: Mutex<Queue>,
     used_bytes: AtomicUsize,
+    /// The part of `used_bytes` whose takers have overtaken another one.
+    overtaking_bytes: AtomicUsize,
+    /// The part of `overtaking_bytes` that was granted [`Grant::FromReserve`].
+    reserve_bytes: AtomicUsize,
     waiting: AtomicUsize,
     refusals: AtomicU64,
     stalls: AtomicU64,
@@ -36,6 +43,18 @@ type Queue = VecDeque<(usize, oneshot::Sender<Share>)>;
 pub struct Share {
     pool: Pool,
     bytes: usize,
+    grant: Grant,
+}
+
+/// How a taker got its share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Grant {
+    InTurn,
+    /// It overtook a taker that could not have been served anyway.
+    Ahead,
+    /// It overtook a taker that waits only for other overtakers. These shares never exceed a nearly empty pool, which
+    /// grants any size.
+    FromReserve,
 }
 
 /// A place in the queue of a pool. Dropping it leaves the queue.
@@ -53,10 +72,11 @@ impl Pool {
         }))
     }
 
-    /// Takes `bytes` if they are free and no other taker waits.
+    /// Takes `bytes` if that needs no wait.
     pub(crate) fn try_take(&self, bytes: usize) -> Option<Share> {
         let queue = self.0.queue.lock();
-        (queue.is_empty() && self.fits(bytes)).then(|| self.share(bytes))
+        let first_bytes = queue.front().map(|(bytes, _)| *bytes);
+        Some(self.share(bytes, self.grant(bytes, first_bytes)?))
     }
 
     /// Joins the queue for `bytes`.
@@ -74,7 +94,7 @@ impl Pool {
     /// Counts `bytes` that are in memory already, even beyond the limit.
     pub(crate) fn charge(&self, bytes: usize) -> Share {
         let _queue = self.0.queue.lock();
-        self.share(bytes)
+        self.share(bytes, Grant::InTurn)
     }
 
     /// Counts `message` until its last slice is dropped.
@@ -122,31 +142,49 @@ impl Pool {
         self.0.stalls.fetch_add(1, Relaxed);
     }
 
-    fn fits(&self, bytes: usize) -> bool {
-        let (used, limit) = (self.used_bytes(), self.limit_bytes());
-        used.saturating_add(bytes) <= limit || used <= limit / NEARLY_EMPTY
-    }
-
-    fn share(&self, bytes: usize) -> Share {
-        self.0.used_bytes.fetch_add(bytes, Relaxed);
-        Share {
-            pool: self.clone(),
-            bytes,
+    /// How `bytes` can be granted now, while the first taker in the queue waits for `first_bytes`.
+    fn grant(&self, bytes: usize, first_bytes: Option<usize>) -> Option<Grant> {
+        let (used, overtaking) = (self.used_bytes(), self.0.overtaking_bytes.load(Relaxed));
+        let reserved = self.0.reserve_bytes.load(Relaxed).saturating_add(bytes);
+        match first_bytes {
+            _ if !self.fits(bytes, used) => None,
+            None => Some(Grant::InTurn),
+            Some(first_bytes) if !self.fits(first_bytes, used - overtaking) => Some(Grant::Ahead),
+            Some(_) => {
+                (reserved <= self.limit_bytes() / NEARLY_EMPTY).then_some(Grant::FromReserve)
+            }
         }
     }
 
-    /// Grants what fits at the head of the queue.
+    fn fits(&self, bytes: usize, used_bytes: usize) -> bool {
+        let limit = self.limit_bytes();
+        used_bytes.saturating_add(bytes) <= limit || used_bytes <= limit / NEARLY_EMPTY
+    }
+
+    fn share(&self, bytes: usize, grant: Grant) -> Share {
+        let mut share = Share {
+            pool: self.clone(),
+            bytes: 0,
+            grant,
+        };
+        share.set_bytes(bytes);
+        share
+    }
+
+    /// Grants what the takers in the queue may have.
     fn serve(&self, mut queue: MutexGuard<'_, Queue>) {
         let mut grants = Vec::new();
-        while let Some((bytes, grant)) = queue.pop_front() {
+        let (mut at, mut first_bytes) = (0, None);
+        while let Some((bytes, grant)) = queue.get(at) {
             if grant.is_closed() {
-                continue;
+                queue.remove(at);
+            } else if let Some(how) = self.grant(*bytes, first_bytes) {
+                let taker = queue.remove(at);
+                grants.extend(taker.map(|(bytes, grant)| (grant, self.share(bytes, how))));
+            } else {
+                first_bytes = first_bytes.or(Some(*bytes));
+                at += 1;
             }
-            if !self.fits(bytes) {
-                queue.push_front((bytes, grant));
-                break;
-            }
-            grants.push((grant, self.share(bytes)));
         }
         self.0.waiting.store(queue.len(), Relaxed);
         // A share that its taker no longer wants is dropped here, which takes the lock.
@@ -167,12 +205,28 @@ impl Share {
         if bytes == self.bytes {
             return;
         }
-        let counts = &self.pool.0;
-        let queue = counts.queue.lock();
-        let used_bytes = self.pool.used_bytes() - self.bytes + bytes;
-        counts.used_bytes.store(used_bytes, Relaxed);
-        self.bytes = bytes;
-        self.pool.serve(queue);
+        let pool = self.pool.clone();
+        let queue = pool.0.queue.lock();
+        self.set_bytes(bytes);
+        pool.serve(queue);
+    }
+
+    pub(crate) fn is_of(&self, pool: &Pool) -> bool {
+        Arc::ptr_eq(&self.pool.0, &pool.0)
+    }
+
+    /// The caller holds the lock of the queue.
+    fn set_bytes(&mut self, bytes: usize) {
+        let (counts, before) = (&self.pool.0, std::mem::replace(&mut self.bytes, bytes));
+        let update =
+            |count: &AtomicUsize| count.store(count.load(Relaxed) - before + bytes, Relaxed);
+        update(&counts.used_bytes);
+        if self.grant != Grant::InTurn {
+            update(&counts.overtaking_bytes);
+        }
+        if self.grant == Grant::FromReserve {
+            update(&counts.reserve_bytes);
+        }
     }
 
     /// Resizes the share to `message`, and keeps it until the last slice of the message is dropped.
@@ -228,18 +282,34 @@ mod tests {
     }
 
     #[test]
-    fn takers_are_served_in_order_and_none_passes_the_queue() {
+    fn takers_that_do_not_fit_are_served_in_order() {
         let pool = Pool::new(100);
         let held = pool.try_take(60).expect("free");
-        let (mut large, mut small) = (pool.take(90), pool.take(20));
-        assert!(granted(&mut small).is_none() && pool.try_take(1).is_none());
+        let (mut first, mut second) = (pool.take(90), pool.take(50));
         assert!(pool.is_short());
         drop(held);
-        let large = granted(&mut large).expect("the first in the queue");
-        assert!(granted(&mut small).is_none());
-        drop(large);
-        assert!(granted(&mut small).is_some());
+        let first = granted(&mut first).expect("the first in the queue");
+        assert!(granted(&mut second).is_none());
+        drop(first);
+        assert!(granted(&mut second).is_some());
         assert_eq!((pool.used_bytes(), pool.is_short()), (0, false));
+    }
+
+    #[test]
+    fn takers_that_fit_overtake_a_waiting_one_but_cannot_starve_it() {
+        let pool = Pool::new(100);
+        let slow = pool.try_take(40).expect("free");
+        let mut large = pool.take(95);
+        let medium = granted(&mut pool.take(30)).expect("it fits beside the slow one");
+        let _small = pool.try_take(5).expect("it fits too");
+        drop(slow);
+        assert!(pool.try_take(30).is_none() && granted(&mut large).is_none());
+        assert!(
+            pool.try_take(5).is_some(),
+            "a slow overtaker blocks no small taker"
+        );
+        drop(medium);
+        assert!(granted(&mut large).is_some());
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use keystead_proto::internal::Record;
 use keystead_raft::ReplySink;
-use keystead_state::{Outcome, Reply};
+use keystead_state::{Outcome, Refusal, Reply};
 use parking_lot::Mutex;
 use slab::Slab;
 use tokio::sync::Notify;
@@ -132,6 +132,9 @@ impl Proposals {
             let slot = self.slots.borrow_mut().try_remove(token as usize);
             if let Err(refusal) = &outcome {
                 self.metrics.note_refusal(refusal);
+                if matches!(refusal, Refusal::AnswerDropped { .. }) {
+                    self.member.budget.answers.count_refusal();
+                }
             }
             if let Some(responder) = slot.and_then(|slot| slot.responder) {
                 answer(&self.member.headers, responder, outcome);

@@ -2,11 +2,12 @@
 
 use keystead_metrics::Families;
 
-use crate::budget::{Budget, Pool};
+use crate::budget::Pool;
+use crate::member::local_member::LocalMember;
 
-pub(super) fn collect(budget: &Budget, families: &mut Families) {
+pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let parts = || {
-        let parts = budget.parts().into_iter();
+        let parts = member.budget.parts().into_iter();
         parts.map(|(name, pool)| ([("part", name.to_owned())], pool))
     };
     let mut gauges = |name, help, read: fn(&Pool) -> usize| {
@@ -32,6 +33,11 @@ pub(super) fn collect(budget: &Budget, families: &mut Families) {
         "keystead_memory_refusals_total",
         "Calls and watchers that did not fit in a pool of the memory budget.",
         parts().map(|(labels, pool)| (labels, pool.refusals())),
+    );
+    families.counter(
+        "keystead_memory_shortened_pages_total",
+        "Ranges that returned fewer keys than their limit, because more did not fit in the memory budget.",
+        member.metrics.shortened_pages.get(),
     );
     families.counters(
         "keystead_memory_stalled_clients_total",

@@ -25,7 +25,7 @@ mod store;
 
 use std::sync::Arc;
 
-use keystead_metrics::{Histogram, doubling};
+use keystead_metrics::{Histogram, SharedCounter, doubling};
 
 use crate::lease::Lessor;
 use crate::rpc::Rpc;
@@ -57,6 +57,8 @@ pub struct Metrics {
     pub(crate) revision_hashes: Histogram,
     /// The duration of sending a snapshot to a client.
     pub(crate) snapshots: Histogram,
+    /// The ranges that got fewer keys than their limit because of the memory budget.
+    pub(crate) shortened_pages: SharedCounter,
     /// The streams of backups and standbys.
     pub(crate) changes: ChangeStreams,
 }
@@ -77,6 +79,7 @@ impl Metrics {
             hashes: Histogram::new(&HASHES),
             revision_hashes: Histogram::new(&HASHES),
             snapshots: Histogram::new(&SNAPSHOTS),
+            shortened_pages: SharedCounter::default(),
             changes: ChangeStreams::default(),
         }
     }

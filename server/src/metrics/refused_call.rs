@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use keystead_state::Refusal;
 
-use crate::error::GrpcStatus;
+use crate::error::{Code, GrpcStatus};
 use crate::net::rejection::shorten;
 
 const CAUSES: [(Refusal, &str); 6] = [
@@ -42,13 +42,19 @@ impl RefusedCall<'_> {
         let is_cause = |(refusal, _): &(Refusal, _)| {
             GrpcStatus::from(refusal.clone()).message == status.message
         };
-        if let Some((_, message)) = causes.find(is_cause) {
+        let known = causes.find(is_cause).map(|(_, message)| message);
+        // These texts contain sizes and the remedy.
+        let is_other_limit = known.is_none() && status.code == Code::ResourceExhausted;
+        let error = is_other_limit.then_some(&*status.message);
+        if let Some(message) = known.or(error.map(|_| "refused a call that exceeds a memory limit"))
+        {
             let key = self.key.map(String::from_utf8_lossy);
             tracing::warn!(
                 user = self.user.map(shorten),
                 remote = self.remote.map(|address| address.to_string()),
                 method = self.path,
                 key = key.as_deref().map(shorten),
+                error,
                 "{message}"
             );
         }

@@ -30,7 +30,7 @@ pub fn render(member: &LocalMember) -> String {
     );
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
-    memory::collect(&member.budget, &mut families);
+    memory::collect(member, &mut families);
     disks::collect(member, &mut families);
     changes::collect(
         &member.metrics.changes,

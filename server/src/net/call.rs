@@ -255,7 +255,13 @@ impl Responder {
             framed.len() + ANSWER_OVERHEAD_BYTES,
         );
         let is_small = framed.len() <= SMALL_ANSWER_BYTES;
-        let framed = if is_small { framed } else { pool.count(framed) };
+        // The reserved share is reused, because the pool must know whether it has overtaken another call.
+        let reserved = self.memory.pop_if(|share| share.is_of(pool));
+        let framed = match reserved {
+            _ if is_small => framed,
+            Some(share) => share.attach(framed),
+            None => pool.count(framed),
+        };
         let Some(mut outgoing) = grpc::answer(&mut self.respond, &framed) else {
             if is_small {
                 self.backlog.count_if_blocked(bytes);

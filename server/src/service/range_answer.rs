@@ -2,6 +2,7 @@
 //! needs to be copied. Range and RangeStream use it.
 
 use std::rc::Rc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::{Query, Read, Row};
@@ -16,6 +17,7 @@ use crate::auth::Caller;
 use crate::member::local_member::LocalMember;
 use crate::net::Responder;
 use crate::net::grpc::{PREFIX_BYTES, put_prefix};
+use crate::net::rejection::shorten;
 use crate::standby::cluster_role::Needs;
 
 /// Up to this many rows are read and encoded on the shard's thread. Larger answers get a reader
@@ -43,8 +45,13 @@ pub(super) fn answer(
         return responder.refuse(&refusal.into());
     }
     let is_large = is_large(member, &request);
+    let page = Page {
+        largest_bytes: member.budget.largest_answer_bytes(responder.copies()),
+        limit: AtomicI64::new(request.limit),
+        request,
+    };
     let read = move |member: &LocalMember, allowance: &mut Allowance| {
-        encode(member, &request, &caller, allowance)
+        encode(member, &page, &caller, allowance)
     };
     if is_large {
         reads.answer_later(responder, read);
@@ -64,13 +71,65 @@ pub(super) fn stream_message(header: Option<ResponseHeader>, answer: &RangeAnswe
     frame.freeze()
 }
 
+/// A request whose limit is lowered until its rows fit in the memory budget. A client that sets a limit continues while
+/// the response has `more`, but may never ask for fewer keys after an error. kube-apiserver is such a client.
+struct Page {
+    request: RangeRequest,
+    largest_bytes: usize,
+    /// The limit in use, which the attempts of one read share.
+    limit: AtomicI64,
+}
+
+impl Page {
+    fn read(
+        &self,
+        member: &LocalMember,
+        allowance: &mut Allowance,
+    ) -> Result<RangeAnswer, Refusal> {
+        let unspent = *allowance;
+        loop {
+            let limit = self.limit.load(Ordering::Relaxed);
+            let answer = match limit == self.request.limit {
+                true => read(member, &self.request, allowance),
+                false => read(
+                    member,
+                    &RangeRequest {
+                        limit,
+                        ..self.request.clone()
+                    },
+                    allowance,
+                ),
+            };
+            if answer.is_ok() || limit <= 1 || allowance.needed_bytes() <= self.largest_bytes {
+                return answer;
+            }
+            if limit == self.request.limit {
+                report_shortened(member, &self.request);
+            }
+            let rows = i64::try_from(count(member, &self.request)).unwrap_or(limit);
+            self.limit
+                .store((limit.min(rows) / 2).max(1), Ordering::Relaxed);
+            *allowance = unspent;
+        }
+    }
+}
+
+fn report_shortened(member: &LocalMember, request: &RangeRequest) {
+    member.metrics.shortened_pages.add(1);
+    tracing::warn!(
+        key = shorten(&String::from_utf8_lossy(&request.key)),
+        limit = request.limit,
+        "shortened a page that does not fit in the memory budget"
+    );
+}
+
 fn encode(
     member: &LocalMember,
-    request: &RangeRequest,
+    page: &Page,
     caller: &Caller,
     allowance: &mut Allowance,
 ) -> Result<Bytes, Refusal> {
-    let answer = read(member, request, allowance)?;
+    let answer = page.read(member, allowance)?;
     caller.still_permitted(&member.reader)?;
     let header = member.headers.at(answer.current);
     let length = body_bytes(Some(&header), &answer);
@@ -109,17 +168,20 @@ fn is_large(member: &LocalMember, request: &RangeRequest) -> bool {
     if request.range_end.is_empty() || request.count_only || page {
         return false;
     }
+    count(member, request) > INLINE_ROWS
+}
+
+/// The number of keys in the range; 0 if the revision cannot be read.
+fn count(member: &LocalMember, request: &RangeRequest) -> u64 {
     let query = Query {
         key: &request.key,
         end: &request.range_end,
+        revision: request.revision,
         count_only: true,
         ..Query::default()
     };
-    member
-        .reader
-        .store()
-        .read(&query)
-        .is_ok_and(|page| page.count > INLINE_ROWS)
+    let page = member.reader.store().read(&query);
+    page.map_or(0, |page| page.count)
 }
 
 fn body_bytes(header: Option<&ResponseHeader>, answer: &RangeAnswer) -> usize {

@@ -159,6 +159,10 @@ impl<H: History> Core<H> {
         let tried_bytes = tried.map_or(0, |payment| payment.allowed_bytes);
         if tried_bytes == self.limits.previous_bytes {
             self.shared.pool().count_refusal();
+            tracing::warn!(
+                error = TOO_LARGE,
+                "cancelled a watcher that exceeds a memory limit"
+            );
             return self.cancel_for(stream, slot, TOO_LARGE);
         }
         let estimated_bytes = round.missing_bytes.saturating_add(round.missing_bytes / 8);
