@@ -41,6 +41,8 @@ use space::Space;
 
 /// The shortest time between two flushes, so that a burst of writes is flushed in large batches.
 const FLUSH_SPACING: Duration = Duration::from_millis(200);
+/// The time between two flushes while a compaction waits for the sync of its log entry.
+const SYNC_POLL: Duration = Duration::from_millis(20);
 /// The pause after a failed flush.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -174,6 +176,7 @@ pub fn start(
         // The last stop may have interrupted a compaction.
         next_step: Some(now),
         compacting_since: None,
+        unsynced_compaction: None,
         defrag: Defrag::new(options.auto_defrag),
         physically_compacted: physically_compacted_sender,
         purgeable: purgeable_sender,
@@ -213,6 +216,9 @@ struct Task {
     next_step: Option<Instant>,
     /// When the first step of the current compaction began.
     compacting_since: Option<Instant>,
+    /// The position that a flush must reach before the last compaction can begin. A follower may apply an entry before it
+    /// has synced it.
+    unsynced_compaction: Option<Position>,
     defrag: Defrag,
     physically_compacted: watch::Sender<i64>,
     purgeable: watch::Sender<Position>,
@@ -231,7 +237,10 @@ impl Task {
                     answer.send(self.flush()).ok();
                 }
                 // The store can compact only after it has flushed the compaction's own entry.
-                Some(Command::Compact) => self.flush_and_report().await,
+                Some(Command::Compact) => {
+                    self.unsynced_compaction = Some(self.host.applied());
+                    self.flush_and_report().await;
+                }
                 Some(Command::Defragment(answer)) => self.request_defragment(answer),
                 Some(Command::Copied(copied)) => self.finish_defragment(copied),
                 Some(Command::BeginImport(answer)) => {
@@ -262,6 +271,7 @@ impl Task {
 
     fn next_flush(&self) -> Instant {
         let interval = match self.shared.due.load(Ordering::Acquire) {
+            _ if self.unsynced_compaction.is_some() => SYNC_POLL.min(self.options.interval),
             true => FLUSH_SPACING.min(self.options.interval),
             false => self.options.interval,
         };
@@ -315,6 +325,7 @@ impl Task {
         } else {
             applied.min(self.host.synced())
         };
+        self.unsynced_compaction.take_if(|entry| *entry <= bound);
         if self.wal.lacks_space() {
             self.space.on_disk_full(&mut self.flusher);
         }
