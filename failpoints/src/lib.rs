@@ -87,6 +87,8 @@ pub enum Failpoint {
     CampaignTogether,
     /// A new leader adds no time to leases, although the old one may still renew them.
     SkipLeaseGrace,
+    /// Every new leader gives an abandoned lease its whole TTL again.
+    RestartEveryLease,
     /// A member that runs on an older copy of its data takes part as if it had only been down.
     AcceptOlderCopy,
     /// Members work together although their data have different histories.
@@ -200,6 +202,7 @@ impl Failpoint {
         Failpoint::CampaignAlone,
         Failpoint::CampaignTogether,
         Failpoint::SkipLeaseGrace,
+        Failpoint::RestartEveryLease,
         Failpoint::AcceptOlderCopy,
         Failpoint::AcceptOtherHistory,
         Failpoint::ForceAgain,
@@ -277,6 +280,7 @@ impl Failpoint {
             Failpoint::CampaignAlone => "campaign_alone",
             Failpoint::CampaignTogether => "campaign_together",
             Failpoint::SkipLeaseGrace => "skip_lease_grace",
+            Failpoint::RestartEveryLease => "restart_every_lease",
             Failpoint::AcceptOlderCopy => "accept_older_copy",
             Failpoint::AcceptOtherHistory => "accept_other_history",
             Failpoint::ForceAgain => "force_again",

@@ -328,7 +328,8 @@ impl From<Refusal> for GrpcStatus {
             // etcd's constant has RESOURCE_EXHAUSTED, but its server sends UNKNOWN.
             Refusal::TooManyRequests => Self::of(Code::Unknown, "etcdserver: too many requests"),
             Refusal::NoLeader => Self::of(Unavailable, "etcdserver: no leader"),
-            Refusal::LeaderChanged => Self::of(Unavailable, "etcdserver: leader changed"),
+            // etcd has no such error. Its clients reopen a stream at their next endpoint after this code.
+            Refusal::Behind => Self::new(Unavailable, format!("etcdserver: {refusal}")),
             Refusal::Timeout => Self::of(Unavailable, "etcdserver: request timed out"),
             Refusal::LeaderLost => Self::of(
                 Unavailable,
@@ -456,7 +457,6 @@ mod tests {
             (Refusal::Corrupt, 15, "corrupt cluster"),
             (Refusal::TooManyRequests, 2, "too many requests"),
             (Refusal::NoLeader, 14, "no leader"),
-            (Refusal::LeaderChanged, 14, "leader changed"),
             (Refusal::Timeout, 14, "request timed out"),
             (
                 Refusal::LeaderLost,

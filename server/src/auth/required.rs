@@ -38,8 +38,7 @@ pub(crate) async fn turn_on(member: &LocalMember) -> Result<(), Refusal> {
                 Refusal::Timeout
                 | Refusal::LeaderLost
                 | Refusal::ConnectionLost
-                | Refusal::NoLeader
-                | Refusal::LeaderChanged,
+                | Refusal::NoLeader,
             ) => {
                 tracing::warn!("no leader yet; authentication must be on before clients are served")
             }

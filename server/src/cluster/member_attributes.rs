@@ -110,8 +110,7 @@ async fn propose_until_accepted(
                 Refusal::Timeout
                 | Refusal::LeaderLost
                 | Refusal::ConnectionLost
-                | Refusal::NoLeader
-                | Refusal::LeaderChanged,
+                | Refusal::NoLeader,
             ) => tracing::warn!("{NO_LEADER}"),
             Err(refusal) => return Err(refusal),
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::LeaseCheckpoint;
+use keystead_state::Refusal;
 use tokio::time::MissedTickBehavior;
 
 use super::lessor::Lessor;
@@ -23,13 +24,13 @@ const BATCHES_PER_SCAN: usize = 8;
 
 /// Proposes checkpoints to the log.
 pub trait Checkpoint {
-    /// Proposes these checkpoints if this member still leads in `term`. Returns true if they are
-    /// certainly in the log. Calls reach the log in their order.
+    /// Proposes these checkpoints if this member still leads in `term`. Succeeds once they are
+    /// applied. Calls reach the log in their order.
     fn checkpoint(
         &self,
         term: u64,
         checkpoints: Vec<LeaseCheckpoint>,
-    ) -> impl Future<Output = bool>;
+    ) -> impl Future<Output = Result<(), Refusal>>;
 }
 
 /// Proposes checkpoints and clears them, for ever. One task per member runs this. Nothing is due
@@ -55,8 +56,14 @@ pub async fn checkpoint(lessor: Arc<Lessor>, log: impl Checkpoint) {
 async fn propose_due(lessor: &Lessor, log: &impl Checkpoint) {
     for _ in 0..BATCHES_PER_SCAN {
         let (term, due) = lessor.take_due(BATCH_LEASES);
-        if due.is_empty() || !log.checkpoint(term, due).await {
+        if due.is_empty() {
             break;
+        }
+        match log.checkpoint(term, due.clone()).await {
+            Ok(()) => {}
+            // The alarm would also refuse to clear them, which would block their renewals.
+            Err(Refusal::Corrupt) => return lessor.checkpoints_refused(&due),
+            Err(_) => break,
         }
     }
 }
@@ -65,7 +72,7 @@ async fn propose_due(lessor: &Lessor, log: &impl Checkpoint) {
 async fn clear_requested(lessor: &Lessor, log: &impl Checkpoint) {
     let (term, to_clear) = lessor.to_clear();
     for batch in to_clear.chunks(BATCH_LEASES) {
-        if !log.checkpoint(term, batch.to_vec()).await {
+        if log.checkpoint(term, batch.to_vec()).await.is_err() {
             break;
         }
     }
@@ -91,6 +98,8 @@ mod tests {
     enum Fate {
         Applied,
         Refused,
+        /// Refused because of the CORRUPT alarm.
+        Corrupt,
         /// Proposed but not applied. The test calls [`apply`] itself.
         Pending,
     }
@@ -102,15 +111,20 @@ mod tests {
     }
 
     impl Checkpoint for Log {
-        async fn checkpoint(&self, term: u64, checkpoints: Vec<LeaseCheckpoint>) -> bool {
-            assert_eq!(term, TERM);
+        async fn checkpoint(
+            &self,
+            term: u64,
+            checkpoints: Vec<LeaseCheckpoint>,
+        ) -> Result<(), Refusal> {
+            assert!(term >= TERM);
             self.proposed.borrow_mut().push(checkpoints.clone());
             match self.fate.get() {
                 Fate::Applied => apply(&self.lessor, &checkpoints),
-                Fate::Refused => return false,
+                Fate::Refused => return Err(Refusal::Timeout),
+                Fate::Corrupt => return Err(Refusal::Corrupt),
                 Fate::Pending => std::future::pending().await,
             }
-            true
+            Ok(())
         }
     }
 
@@ -205,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_new_leader_continues_from_the_checkpoint_or_else_from_the_whole_ttl() {
-        for (interval, left) in [(Some(INTERVAL), 701), (None, 1001)] {
+        for (interval, left) in [(Some(INTERVAL), 500), (None, 1001)] {
             let member = Fixture::new(interval);
             member.grant(1, 1000);
             member.sleep_secs(300);
@@ -325,6 +339,74 @@ mod tests {
         assert_eq!(member.scan(), [(1, 0)]);
         assert!(now(member.lessor.renew(1)).is_some());
         assert_eq!(member.left_secs(1), 1000);
+    }
+
+    #[test]
+    fn an_abandoned_lease_expires_however_short_the_terms_are() {
+        let member = Fixture::new(None);
+        member.grant(1, 10);
+        for term in TERM + 1..=TERM + 110 {
+            member.lessor.leader_changed(Some(term));
+            assert_eq!(member.lessor.take_expired(1).1, [0; 0], "term {term}");
+            member.scan();
+            member.clock.sleep(100);
+        }
+        member.lessor.leader_changed(Some(TERM + 111));
+        assert_eq!(member.lessor.take_expired(1).1, [1]);
+    }
+
+    #[test]
+    fn only_leases_that_outlive_the_previous_term_get_checkpoints_until_they_are_renewed() {
+        let member = Fixture::new(None);
+        member.sleep_secs(60);
+        member.grant(1, 10);
+        member.grant(2, 100);
+        member.lessor.leader_changed(Some(TERM + 1));
+        assert_eq!(member.scan(), [(2, 101)]);
+        let proposed = (0..9).flat_map(|_| {
+            member.sleep_secs(1);
+            member.scan()
+        });
+        assert_eq!(
+            Vec::from_iter(proposed),
+            [(2, 100), (2, 99), (2, 97), (2, 93)]
+        );
+        assert!(now(member.lessor.renew(2)).is_none());
+        assert_eq!(member.scan(), [(2, 0)]);
+        member.sleep_secs(60);
+        assert_eq!(member.scan(), []);
+    }
+
+    #[test]
+    fn time_without_a_leader_does_not_count_for_a_lease_with_a_checkpoint() {
+        let member = Fixture::new(None);
+        member.grant(1, 10);
+        member.reelect();
+        assert_eq!(member.scan(), [(1, 11)]);
+        member.sleep_secs(4);
+        member.lessor.observe_leader(None);
+        member.sleep_secs(100);
+        member.reelect();
+        assert_eq!(member.left_secs(1), 7);
+    }
+
+    #[test]
+    fn a_renewal_does_not_shorten_the_time_that_covers_the_previous_leader() {
+        let member = Fixture::new(None);
+        member.grant(1, 10);
+        member.reelect();
+        assert!(now(member.lessor.renew(1)).is_some());
+        assert_eq!(member.left_secs(1), 11);
+    }
+
+    #[test]
+    fn a_checkpoint_that_the_corrupt_alarm_refuses_blocks_no_renewal() {
+        let member = Fixture::new(None);
+        member.grant(1, 10);
+        member.reelect();
+        member.log.fate.set(Fate::Corrupt);
+        assert_eq!(member.scan(), [(1, 11)]);
+        assert!(now(member.lessor.renew(1)).is_some());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use keystead_proto::etcdserverpb::{LeaseCheckpoint, LeaseCheckpointRequest};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::Consensus;
+use keystead_state::Refusal;
 use prost::Message;
 
 use super::checkpointer::Checkpoint;
@@ -18,7 +19,11 @@ impl Checkpoints {
 }
 
 impl Checkpoint for Checkpoints {
-    async fn checkpoint(&self, term: u64, checkpoints: Vec<LeaseCheckpoint>) -> bool {
+    async fn checkpoint(
+        &self,
+        term: u64,
+        checkpoints: Vec<LeaseCheckpoint>,
+    ) -> Result<(), Refusal> {
         let leases = checkpoints.len();
         let payload = LeaseCheckpointRequest { checkpoints }.encode_to_vec();
         let record = Record {
@@ -32,6 +37,6 @@ impl Checkpoint for Checkpoints {
         let outcome = self.0.propose_one_in_term(record, term).await;
         outcome
             .inspect_err(|refusal| tracing::debug!(leases, %refusal, "could not checkpoint leases"))
-            .is_ok()
+            .map(drop)
     }
 }

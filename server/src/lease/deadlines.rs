@@ -15,6 +15,8 @@ use keystead_proto::etcdserverpb::LeaseCheckpoint;
 use keystead_state::LeaseInfo;
 use tokio::sync::oneshot;
 
+use super::leader_time::LeaderTime;
+
 /// The deadlines of all leases.
 ///
 /// Invariants: `queue` has exactly one entry with the number of each lease that is not being
@@ -25,9 +27,12 @@ pub(super) struct Deadlines {
     leases: HashMap<i64, Lease>,
     queue: BinaryHeap<Reverse<Entry>>,
     last_number: u64,
-    /// The time between two checkpoints of a lease. Leases with less time left get none. None turns
-    /// checkpoints off.
+    /// The time between two periodic checkpoints of a lease. Leases with less time left get none. None turns
+    /// periodic checkpoints off.
     checkpoint_interval: Option<Duration>,
+    leader_time: LeaderTime,
+    /// When this member was last elected.
+    elected: Duration,
     /// When each lease needs its next checkpoint.
     due: BTreeSet<(Duration, i64)>,
     /// Leases whose checkpoint must be cleared because a renewal waits for that.
@@ -41,6 +46,18 @@ type Entry = (Duration, u64, i64);
 /// Otherwise a revoked lease with a TTL of years would keep its entry for years.
 const STALE_ENTRIES: usize = 1024;
 
+/// The shortest time between two checkpoints of a suspect lease. Checkpoints have whole seconds.
+const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A checkpoint that is in the log and has not been cleared.
+#[derive(Clone, Copy)]
+struct Checkpoint {
+    /// The remaining time that it has stored.
+    left: Duration,
+    /// The [`LeaderTime`] at which the lease expires.
+    expiry: Duration,
+}
+
 struct Lease {
     /// Distinguishes leases that were granted with the same id one after the other.
     number: u64,
@@ -48,8 +65,9 @@ struct Lease {
     deadline: Duration,
     /// The reaper has taken this lease to revoke it, and the outcome is not known yet.
     ending: bool,
-    /// The time left at the last checkpoint, unless that was cleared.
-    left: Option<Duration>,
+    checkpoint: Option<Checkpoint>,
+    /// The lease may be abandoned: an election has extended it before, and this leader has seen no renewal.
+    is_suspect: bool,
     /// A checkpoint was proposed and its outcome is not known.
     checkpoint_under_way: bool,
     /// The lease's time in [`Deadlines::due`].
@@ -82,9 +100,24 @@ impl Deadlines {
             queue: BinaryHeap::new(),
             last_number: 0,
             checkpoint_interval,
+            leader_time: LeaderTime::default(),
+            elected: Duration::ZERO,
             due: BTreeSet::new(),
             to_clear: BTreeSet::new(),
         }
+    }
+
+    /// Removes all leases, and wakes their waiting renewals.
+    pub(super) fn clear(&mut self) {
+        *self = Self {
+            leader_time: self.leader_time,
+            ..Self::new(self.checkpoint_interval)
+        };
+    }
+
+    /// Notes the term of the leader that works at `now`, if there is one.
+    pub(super) fn observe_leader(&mut self, term: Option<u64>, now: Duration) {
+        self.leader_time.observe(term, now);
     }
 
     /// Adds a lease that was granted at `now` or earlier. Its whole TTL counts from `now`.
@@ -94,6 +127,7 @@ impl Deadlines {
         let number = self.last_number;
         let ttl = length(facts.ttl_secs);
         let deadline = now.saturating_add(ttl);
+        let checkpoint = facts.remaining_secs.map(|it| self.checkpoint_of(it, now));
         self.leases.insert(
             id,
             Lease {
@@ -101,7 +135,8 @@ impl Deadlines {
                 ttl,
                 deadline,
                 ending: false,
-                left: facts.remaining_secs.map(length),
+                checkpoint,
+                is_suspect: false,
                 checkpoint_under_way: false,
                 due: None,
                 waiting: Vec::new(),
@@ -149,14 +184,23 @@ impl Deadlines {
             lease.waiting.push(gone);
             return Renewed::Expired(wait);
         }
-        if (lease.left.is_some() || lease.checkpoint_under_way) && !failpoint!(LeaveCheckpoint) {
+        // The deadline may be later already, to cover renewals that the previous leader can still acknowledge.
+        lease.deadline = lease.deadline.max(now.saturating_add(lease.ttl));
+        let (ttl, mut renewed) = (lease.ttl, Renewed::Alive(lease.ttl));
+        let has_checkpoint = lease.checkpoint.is_some() || lease.checkpoint_under_way;
+        if has_checkpoint && !failpoint!(LeaveCheckpoint) {
             let (taken_back, wait) = oneshot::channel();
             lease.waiting.push(taken_back);
             self.to_clear.insert(id);
-            return Renewed::Checkpointed(wait);
+            renewed = Renewed::Checkpointed(wait);
         }
-        lease.deadline = now.saturating_add(lease.ttl);
-        Renewed::Alive(lease.ttl)
+        if std::mem::take(&mut lease.is_suspect) {
+            if let Some(at) = lease.due.take() {
+                self.due.remove(&(at, id));
+            }
+            self.schedule(id, ttl, now);
+        }
+        renewed
     }
 
     /// Takes up to `limit` checkpoints that are due. Each delays renewals of its lease until its
@@ -177,8 +221,11 @@ impl Deadlines {
                 continue;
             }
             let remaining_ttl = secs_rounded_up(left);
-            // Otherwise a new leader gives the lease as much time without a checkpoint.
-            if remaining_ttl < secs_rounded_up(lease.ttl) {
+            let is_useful = match lease.checkpoint {
+                Some(stored) => length(remaining_ttl) < stored.left,
+                None => lease.is_suspect || length(remaining_ttl) < lease.ttl,
+            };
+            if is_useful {
                 lease.checkpoint_under_way = true;
                 checkpoints.push(LeaseCheckpoint { id, remaining_ttl });
             }
@@ -201,12 +248,17 @@ impl Deadlines {
     /// Notes that a checkpoint of a lease was applied. `remaining_secs` is None if it cleared an earlier
     /// one.
     pub(super) fn checkpointed(&mut self, id: i64, remaining_secs: Option<i64>, now: Duration) {
+        let mut checkpoint = remaining_secs.map(|it| self.checkpoint_of(it, now));
         let Some(lease) = self.leases.get_mut(&id) else {
             return;
         };
-        lease.left = remaining_secs.map(length);
+        if let (Some(new), Some(old)) = (&mut checkpoint, lease.checkpoint) {
+            // No renewal was acknowledged in between, and each checkpoint is rounded up.
+            new.expiry = new.expiry.min(old.expiry);
+        }
+        lease.checkpoint = checkpoint;
         lease.checkpoint_under_way = false;
-        if lease.left.is_none() {
+        if checkpoint.is_none() {
             let ttl = lease.ttl;
             lease.notify_waiting();
             self.to_clear.remove(&id);
@@ -214,13 +266,34 @@ impl Deadlines {
         }
     }
 
+    /// Notes that a proposed checkpoint was applied without effect.
+    pub(super) fn checkpoint_refused(&mut self, id: i64, now: Duration) {
+        if self
+            .leases
+            .get(&id)
+            .is_some_and(|it| it.checkpoint.is_none())
+        {
+            self.checkpointed(id, None, now);
+        }
+    }
+
+    fn checkpoint_of(&self, remaining_secs: i64, now: Duration) -> Checkpoint {
+        let left = length(remaining_secs);
+        let expiry = self.leader_time.at(now).saturating_add(left);
+        Checkpoint { left, expiry }
+    }
+
     /// Schedules the next checkpoint of a lease that has `left` to live, unless one is scheduled
     /// already or the lease ends before it.
     fn schedule(&mut self, id: i64, left: Duration, now: Duration) {
-        if let Some(interval) = self.checkpoint_interval
+        let Some(lease) = self.leases.get_mut(&id).filter(|it| it.due.is_none()) else {
+            return;
+        };
+        // A restarted member knows only the stored time. With doubling intervals, that lacks at most half of the term.
+        let doubling = now.saturating_sub(self.elected).max(SHORTEST_INTERVAL);
+        let intervals = lease.is_suspect.then_some(doubling).into_iter();
+        if let Some(interval) = intervals.chain(self.checkpoint_interval).min()
             && left > interval
-            && let Some(lease) = self.leases.get_mut(&id)
-            && lease.due.is_none()
         {
             let at = now.saturating_add(interval);
             lease.due = Some(at);
@@ -270,19 +343,31 @@ impl Deadlines {
         }
     }
 
-    /// Restarts all leases at `now`, after an election. Each gets its whole TTL, or the time left
-    /// at its last checkpoint, plus `grace`.
-    pub(super) fn restart(&mut self, now: Duration, grace: Duration) {
+    /// Sets all deadlines after this member's election. A lease with a checkpoint continues its countdown, which already
+    /// covers all acknowledged renewals. Any other gets its whole TTL plus `grace`.
+    pub(super) fn restart(&mut self, term: u64, now: Duration, grace: Duration) {
         self.queue.clear();
         self.due.clear();
         self.to_clear.clear();
+        self.elected = now;
+        let previous_term = self.leader_time.elected(term, now);
+        let leader_time = self.leader_time.at(now);
         let mut lives = Vec::with_capacity(self.leases.len());
         for (id, lease) in &mut self.leases {
-            let left = lease.left.unwrap_or(lease.ttl);
-            lease.deadline = now.saturating_add(left).saturating_add(grace);
+            let whole = lease.ttl.saturating_add(grace);
+            let counted_down = lease
+                .checkpoint
+                .map(|it| it.expiry.saturating_sub(leader_time));
+            let left = counted_down.unwrap_or(whole);
+            lease.deadline = now.saturating_add(left);
+            // A lease that was abandoned before a long term has expired in it. So a rare election costs no checkpoint.
+            // The factor allows for the time in which members have not yet noticed a leader's failure.
+            lease.is_suspect = (counted_down.is_some() || previous_term < whole.saturating_mul(2))
+                && !failpoint!(RestartEveryLease);
             lease.ending = false;
             lease.checkpoint_under_way = false;
-            lease.due = None;
+            lease.due = lease.is_suspect.then_some(now);
+            self.due.extend(lease.due.map(|at| (at, *id)));
             lease.notify_waiting();
             self.queue
                 .push(Reverse((lease.deadline, lease.number, *id)));

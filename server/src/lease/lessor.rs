@@ -29,7 +29,6 @@ pub struct Lessor {
     /// The term in which this member leads, also during a pause. Both change under the lock of `deadlines`.
     elected: AtomicU64,
     paused: AtomicBool,
-    checkpoint_interval: Option<Duration>,
     deadlines: Mutex<Deadlines>,
     /// Wakes the checkpointer when a renewal waits for a checkpoint to be cleared.
     clear_requests: Notify,
@@ -61,7 +60,7 @@ pub struct Remaining {
 
 impl Lessor {
     /// Creates a lessor without leases that does not lead. `checkpoint_interval` is the time
-    /// between two checkpoints of a lease. Leases with less time left get none.
+    /// between two periodic checkpoints of a lease. Leases with less time left get none.
     pub fn new(
         clock: Arc<dyn Clock>,
         grace: Duration,
@@ -76,7 +75,6 @@ impl Lessor {
             leading: AtomicU64::new(0),
             elected: AtomicU64::new(0),
             paused: AtomicBool::new(false),
-            checkpoint_interval,
             deadlines: Mutex::new(Deadlines::new(checkpoint_interval)),
             clear_requests: Notify::new(),
             metrics: LeaseMetrics::default(),
@@ -98,13 +96,11 @@ impl Lessor {
     /// Replaces all leases, after the state was replaced by a snapshot.
     pub fn replace(&self, leases: Vec<(i64, LeaseInfo)>) {
         let now = self.clock.now().saturating_add(self.grace);
-        let mut fresh = Deadlines::new(self.checkpoint_interval);
-        for (id, facts) in leases {
-            fresh.insert(id, facts, now);
-        }
         let mut deadlines = self.deadlines.lock();
-        deadlines.release_waiting();
-        *deadlines = fresh;
+        deadlines.clear();
+        for (id, facts) in leases {
+            deadlines.insert(id, facts, now);
+        }
     }
 
     /// Notes the lease changes of an applied entry. Must be called before the proposers get their responses, so that a
@@ -134,12 +130,18 @@ impl Lessor {
     }
 
     /// Notes that this member leads in a new term, or that it no longer leads. A new leader does
-    /// not know the earlier renewals, so each lease gets its whole TTL again, or the time left at
-    /// its last checkpoint.
+    /// not know the earlier renewals, so each lease gets its whole TTL again, unless it has a
+    /// checkpoint.
     pub fn leader_changed(&self, term: Option<u64>) {
         let mut deadlines = self.deadlines.lock();
         self.elected.store(term.unwrap_or(0), Ordering::Relaxed);
         self.update_leading(&mut deadlines);
+    }
+
+    /// Notes the term of the cluster's working leader, if it has one. Only then does the time of checkpoints run down.
+    pub(super) fn observe_leader(&self, term: Option<u64>) {
+        let term = term.filter(|_| !self.paused.load(Ordering::Relaxed));
+        self.deadlines.lock().observe_leader(term, self.clock.now());
     }
 
     /// While the lessor is paused, it neither renews nor expires leases, as if this member did not lead. A cluster that
@@ -158,7 +160,7 @@ impl Lessor {
         };
         self.leading.store(term, Ordering::Release);
         if term != 0 && !failpoint!(KeepOldDeadlines) {
-            deadlines.restart(self.clock.now(), self.grace);
+            deadlines.restart(term, self.clock.now(), self.grace);
         } else {
             deadlines.release_waiting();
         }
@@ -261,6 +263,15 @@ impl Lessor {
         match self.leading.load(Ordering::Acquire) {
             0 => (0, Vec::new()),
             term => (term, deadlines.take_due(self.clock.now(), limit)),
+        }
+    }
+
+    /// Lets renewals continue that wait for checkpoints which the state has refused.
+    pub(super) fn checkpoints_refused(&self, checkpoints: &[LeaseCheckpoint]) {
+        let mut deadlines = self.deadlines.lock();
+        let now = self.clock.now();
+        for checkpoint in checkpoints {
+            deadlines.checkpoint_refused(checkpoint.id, now);
         }
     }
 

@@ -17,6 +17,10 @@ pub struct LeaseMetrics {
     pub renewed: SharedCounter,
     /// The expired leases that this member revoked as the leader.
     pub expired: SharedCounter,
+    /// The keepalive streams that this member refused, or closed because it could not renew.
+    pub keepalives_refused: SharedCounter,
+    /// The keepalives whose responses were late.
+    pub keepalives_delayed: SharedCounter,
     /// The TTLs of the granted leases, in seconds.
     pub ttls_secs: Histogram,
 }
@@ -28,6 +32,8 @@ impl Default for LeaseMetrics {
             revoked: SharedCounter::default(),
             renewed: SharedCounter::default(),
             expired: SharedCounter::default(),
+            keepalives_refused: SharedCounter::default(),
+            keepalives_delayed: SharedCounter::default(),
             ttls_secs: Histogram::new(&TTLS_SECS),
         }
     }

@@ -3,6 +3,7 @@
 pub(crate) mod apply_observer;
 mod data_owner;
 pub(crate) mod header;
+mod lag;
 pub(crate) mod local_member;
 mod memory;
 pub(crate) mod open_files;

@@ -27,7 +27,7 @@ use super::apply_observer::ApplyObserver;
 use super::data_owner::{Rejoin, stored_identity};
 use super::header::Headers;
 use super::local_member::LocalMember;
-use super::{memory, open_files, peer_tls};
+use super::{lag, memory, open_files, peer_tls};
 use crate::auth::{self, DeletedUsers, Passwords, PeerPort, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::certificates::Certificates;
@@ -278,6 +278,7 @@ impl RunningMember {
             revocations,
             hash_turns: Turns::for_hashes(),
             snapshot_turns: Turns::for_snapshots(),
+            is_behind: watch::Sender::default(),
             stopping,
         });
         let standby = Standby::new(&member, lessor.clone())?;
@@ -426,6 +427,8 @@ fn start_background(
         auth::confirmation::run(member.clone()).boxed(),
         lease_clock.tick().boxed(),
         lease::reap(lessor.clone(), revocations).boxed(),
+        lease::monitor_leader(lessor.clone(), member.consensus.clone()).boxed(),
+        lag::monitor(member.clone()).boxed(),
         lease::checkpoint(lessor, checkpoints).boxed(),
         member_changes::apply_queued(member.clone(), queued_changes).boxed(),
         sweep(member.tokens.clone()).boxed(),

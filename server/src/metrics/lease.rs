@@ -1,4 +1,4 @@
-//! The metrics `etcd_debugging_lease_*`: granted, revoked and renewed leases.
+//! The metrics `etcd_debugging_lease_*`: granted, revoked and renewed leases. Also `keystead_keepalives_*`.
 
 use keystead_metrics::{Families, Unit};
 
@@ -25,6 +25,16 @@ pub(super) fn collect(leases: &LeaseMetrics, families: &mut Families) {
             "etcd_debugging_server_lease_expired_total",
             "The total number of expired leases.",
             &leases.expired,
+        ),
+        (
+            "keystead_keepalives_refused_total",
+            "Keepalive streams that this member refused, or closed because it could not renew a lease.",
+            &leases.keepalives_refused,
+        ),
+        (
+            "keystead_keepalives_delayed_total",
+            "Keepalives to which this member responded after more than half an election timeout.",
+            &leases.keepalives_delayed,
         ),
     ] {
         families.counter(name, help, count.get());

@@ -38,7 +38,6 @@ impl ShardMetrics {
             Refusal::Timeout
                 | Refusal::LeaderLost
                 | Refusal::ConnectionLost
-                | Refusal::LeaderChanged
                 | Refusal::NoLeader
                 | Refusal::Stopped
         );

@@ -177,6 +177,7 @@ impl Election {
             Ok(request) => tokio::select! {
                 status = self.send_leaders(&request.name, &metadata, incoming, &mut outgoing) => status,
                 status = self.stream_monitor.ended(&metadata) => status,
+                refusal = self.member.behind() => refusal.into(),
                 refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
             },
             Err(status) => status,

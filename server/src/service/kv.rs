@@ -19,6 +19,7 @@ use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Allowance, Refusal, Reply, check, history, nesting, quota, rehearsal, txn};
 
 use super::pending_reads::{PendingReads, overdue};
+use super::role_refusals::RoleRefusals;
 use super::store_reads::StoreReads;
 use super::{decode, identify, range_answer};
 use crate::auth::Caller;
@@ -40,16 +41,22 @@ pub(super) struct Kv {
     proposals: Rc<Proposals>,
     reads: Rc<PendingReads>,
     store_reads: Rc<StoreReads>,
+    role_refusals: Rc<RoleRefusals>,
 }
 
 impl Kv {
-    pub(super) fn new(member: Arc<LocalMember>, proposals: Rc<Proposals>) -> Self {
+    pub(super) fn new(
+        member: Arc<LocalMember>,
+        proposals: Rc<Proposals>,
+        role_refusals: Rc<RoleRefusals>,
+    ) -> Self {
         let reads = PendingReads::new(member.clone());
         Self {
             store_reads: StoreReads::new(member.clone()),
             member,
             proposals,
             reads,
+            role_refusals,
         }
     }
 
@@ -61,7 +68,9 @@ impl Kv {
                     kv.answer_range(request, metadata, responder)
                 }
                 Ok(_) if kv.member.consensus.is_learner() => {
-                    responder.refuse(&Refusal::LearnerUnsupported.into());
+                    let status = Refusal::LearnerUnsupported.into();
+                    kv.role_refusals
+                        .refuse_request(&metadata, responder, status);
                 }
                 Ok(request) => {
                     kv.when_current(metadata, responder, move |kv, metadata, responder| {
@@ -107,6 +116,10 @@ impl Kv {
                     Ok(record) => kv.submit((record, Some(request)), metadata, responder),
                     Err(refusal) => responder.refuse(&refusal.into()),
                 },
+                Err(status) if status.role.is_some() => {
+                    kv.role_refusals
+                        .refuse_request(&metadata, responder, status);
+                }
                 Err(status) => responder.refuse(&status),
             },
         );
@@ -174,7 +187,9 @@ impl Kv {
         then: impl FnOnce(&Self, Metadata, Responder) + 'static,
     ) {
         if let Err(refusal) = self.member.require_role(Needs::Primary) {
-            return responder.refuse(&refusal.into());
+            return self
+                .role_refusals
+                .refuse_request(&metadata, responder, refusal.into());
         }
         match self.member.consensus.try_read_barrier() {
             Some(Ok(())) => then(self, metadata, responder),

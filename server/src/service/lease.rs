@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
+use futures::{StreamExt as _, stream};
 use keystead_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
     LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest,
@@ -16,7 +17,9 @@ use keystead_proto::etcdserverpb::{
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{Auth, Refusal, check};
 use prost::Message;
+use tokio::time::Instant;
 
+use super::keepalive_reports::{report_delayed, report_refused};
 use super::stream_monitor::StreamMonitor;
 use super::{decode, decode_in_stream, identify};
 use crate::auth::Caller;
@@ -35,6 +38,9 @@ const LEASE_COST_BYTES: u64 = 64;
 
 /// The most answers to renewals that are queued before the connection must take them.
 const MAX_UNSENT_ANSWERS: usize = 1024;
+
+/// The renewals of one stream that run concurrently. Each may wait for the leader, or for a log entry that clears a checkpoint.
+const CONCURRENT_RENEWALS: usize = 32;
 
 /// The Lease service of one shard.
 #[derive(Clone)]
@@ -206,6 +212,8 @@ impl Lease {
         let status = tokio::select! {
             status = self.renew_until_end(&metadata, &mut incoming, &mut outgoing) => status,
             status = self.stream_monitor.ended(&metadata) => status,
+            // The leader renews, so a client without another endpoint can come back and keep its leases.
+            refusal = self.member.falls_behind() => refusal.into(),
             refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
         };
         outgoing.finish(status);
@@ -244,33 +252,27 @@ impl Lease {
         outgoing: &mut Outgoing,
         renewed: &RenewedLeases,
     ) -> Result<bool, GrpcStatus> {
-        let mut next = incoming.message().await?;
-        for unsent in 1.. {
-            let Some(message) = next else {
-                return Ok(false);
-            };
-            let answer = self.renew(metadata, &message).await?;
+        let mut ids = Vec::new();
+        let more = read_pending(incoming, &mut ids).await;
+        let (began, count) = (Instant::now(), ids.len());
+        let renewals = stream::iter(ids).map(|id| self.renew(metadata, id));
+        let mut answers = renewals.buffered(CONCURRENT_RENEWALS);
+        while let Some(answer) = answers.next().await {
+            let answer =
+                answer.inspect_err(|refusal| report_refused(&self.lessor, metadata, refusal))?;
             if answer.ttl > 0 {
                 renewed.note(answer.id, |id| self.member.reader.lease(id).is_some());
             }
             outgoing.push_message(&answer);
-            if unsent == MAX_UNSENT_ANSWERS {
-                break;
-            }
-            next = match arrived(incoming).await {
-                Poll::Ready(next) => next?,
-                Poll::Pending => break,
-            };
         }
-        Ok(true)
+        let took = began.elapsed();
+        if took > self.member.config.consensus.election_timeout / 2 && count > 0 {
+            report_delayed(&self.lessor, metadata, count, took);
+        }
+        more
     }
 
-    async fn renew(
-        &self,
-        metadata: &Metadata,
-        message: &Bytes,
-    ) -> Result<LeaseKeepAliveResponse, GrpcStatus> {
-        let LeaseKeepAliveRequest { id } = decode_in_stream(message)?;
+    async fn renew(&self, metadata: &Metadata, id: i64) -> Result<LeaseKeepAliveResponse, Refusal> {
         // As in etcd, the header is older than the renewal. A client may conclude that the lease
         // was alive at this revision, so it must not be one at which the lease was already revoked.
         let header = Some(self.member.header());
@@ -316,6 +318,23 @@ fn random_id(member: &LocalMember) -> i64 {
             return id;
         }
     }
+}
+
+/// Waits for a request, and adds its lease and those of all others that have arrived to `ids`. Returns false when the client
+/// has sent its last request.
+async fn read_pending(incoming: &mut Incoming, ids: &mut Vec<i64>) -> Result<bool, GrpcStatus> {
+    let mut next = incoming.message().await?;
+    while let Some(message) = next {
+        ids.push(decode_in_stream::<LeaseKeepAliveRequest>(&message)?.id);
+        if ids.len() == MAX_UNSENT_ANSWERS {
+            return Ok(true);
+        }
+        next = match arrived(incoming).await {
+            Poll::Ready(next) => next?,
+            Poll::Pending => return Ok(true),
+        };
+    }
+    Ok(false)
 }
 
 /// Returns the next request if it has already arrived.

@@ -11,6 +11,7 @@ mod downgrade;
 mod election;
 mod health;
 mod history;
+mod keepalive_reports;
 mod kv;
 mod lease;
 mod lock;
@@ -80,7 +81,7 @@ pub struct Services {
     metrics: Arc<ShardMetrics>,
     load: Arc<ShardLoad>,
     top: Top,
-    role_refusals: RoleRefusals,
+    role_refusals: Rc<RoleRefusals>,
     admission: Admission,
     kv: Kv,
     watch: Watch,
@@ -109,10 +110,11 @@ impl Services {
         let hub = start_hub(member, hub_queue);
         let changes = hub.changes();
         metrics.watch.get_or_init(|| hub.metrics());
+        let role_refusals = RoleRefusals::new(lessor.clone());
         Self {
-            role_refusals: RoleRefusals::default(),
+            role_refusals: role_refusals.clone(),
             admission: Admission::new(member.consensus.clone(), member.budget.clone()),
-            kv: Kv::new(member.clone(), proposals.clone()),
+            kv: Kv::new(member.clone(), proposals.clone(), role_refusals),
             watch: Watch::new(member.clone(), hub, stream_monitor.clone()),
             lease: Lease::new(
                 member.clone(),
@@ -148,7 +150,7 @@ impl Handler for Services {
         self.member.name_user(&call.metadata);
         let route = routes::find(call.path());
         if let Some(route) = route
-            && let Err(refusal) = self.member.require_role(route.needs)
+            && let Err(refusal) = self.check_role(route)
         {
             return self
                 .role_refusals
@@ -203,9 +205,17 @@ impl Services {
         self.handle(call);
     }
 
+    fn check_role(&self, route: &Route) -> Result<(), Refusal> {
+        self.member.require_role(route.needs)?;
+        match self.member.consensus.is_learner() && !route.on_learners {
+            true => Err(Refusal::LearnerUnsupported),
+            false => Ok(()),
+        }
+    }
+
     /// Checks the rules that apply to all calls, in etcd's order.
     fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), GrpcStatus> {
-        if self.member.consensus.is_learner() && !route.is_some_and(|route| route.on_learners) {
+        if route.is_none() && self.member.consensus.is_learner() {
             return Err(Refusal::LearnerUnsupported.into());
         }
         Ok(self.member.require_leader(&call.metadata)?)

@@ -1,5 +1,5 @@
-//! Refuses the calls that a cluster does not serve in its role, so that a client whose endpoints also include the
-//! primary fails over to it.
+//! Refuses the calls that a cluster or a learner does not serve in its role, so that a client whose endpoints also
+//! include a voter of the primary fails over to it.
 //!
 //! Go's clientv3 takes its endpoints in turn, and repeats a refused call at the next one. So each call eventually
 //! reaches the primary, and then it may be this member's turn again. A refused keepalive stream is opened anew only
@@ -11,13 +11,18 @@
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_state::Refusal;
 use tokio::time::{Instant, sleep};
 
+use super::keepalive_reports::report_refused;
 use crate::error::GrpcStatus;
-use crate::net::Call;
+use crate::lease::Lessor;
+use crate::net::grpc::Metadata;
+use crate::net::{Call, Responder};
 use crate::rpc::Streaming;
 use crate::threads::task::spawn_local;
 
@@ -31,8 +36,8 @@ const MEMORY: Duration = Duration::from_secs(5);
 const MOST_HELD: u8 = 16;
 
 /// The refusals of one shard.
-#[derive(Default)]
 pub(super) struct RoleRefusals {
+    lessor: Arc<Lessor>,
     /// The latest refused keepalive stream of each connection of a Go client.
     keepalives: RefCell<HashMap<SocketAddr, RefusedStream>>,
     pruned_at: Cell<Option<Instant>>,
@@ -45,22 +50,40 @@ struct RefusedStream {
 }
 
 impl RoleRefusals {
+    pub(super) fn new(lessor: Arc<Lessor>) -> Rc<Self> {
+        Rc::new(Self {
+            lessor,
+            keepalives: RefCell::default(),
+            pruned_at: Cell::default(),
+        })
+    }
+
     pub(super) fn refuse(&self, call: Call, streaming: Streaming, refusal: Refusal) {
-        let go_client = call.metadata.address.filter(|_| call.metadata.is_grpc_go);
-        if streaming == Streaming::Both {
-            if let Some(client) = go_client.filter(|_| call.path() == KEEP_ALIVE) {
+        if streaming != Streaming::Both {
+            let pause = self.hold(&call.metadata);
+            return after(pause, move || call.refuse(&refusal.into()));
+        }
+        if call.path() == KEEP_ALIVE {
+            report_refused(&self.lessor, &call.metadata, &refusal);
+            if let Some(client) = go_client(&call.metadata) {
                 self.note_keepalive(client);
             }
-            return call.refuse(&GrpcStatus::reopen(refusal));
         }
-        let timeout = call.metadata.timeout;
-        let Some(pause) = go_client.and_then(|client| self.hold(client, timeout)) else {
-            return call.refuse(&refusal.into());
-        };
-        spawn_local(async move {
-            sleep(pause).await;
-            call.refuse(&refusal.into());
+        // A learner keeps etcd's code.
+        call.refuse(&match refusal {
+            Refusal::LearnerUnsupported => refusal.into(),
+            _ => GrpcStatus::reopen(refusal),
         });
+    }
+
+    /// Refuses a unary call whose method is served in this role, but not with this request.
+    pub(super) fn refuse_request(
+        &self,
+        metadata: &Metadata,
+        responder: Responder,
+        status: GrpcStatus,
+    ) {
+        after(self.hold(metadata), move || responder.refuse(&status));
     }
 
     fn note_keepalive(&self, client: SocketAddr) {
@@ -79,11 +102,29 @@ impl RoleRefusals {
 
     /// How long a call must wait for its refusal. It never uses more than half of its time limit: at the deadline, the
     /// client would not know whether its write has run.
-    fn hold(&self, client: SocketAddr, timeout: Option<Duration>) -> Option<Duration> {
+    fn hold(&self, metadata: &Metadata) -> Option<Duration> {
         let mut keepalives = self.keepalives.borrow_mut();
-        let refused = keepalives.get_mut(&client)?;
+        let refused = keepalives.get_mut(&go_client(metadata)?)?;
         let left = HOLD.checked_sub(refused.at.elapsed())?;
         refused.holds_left = refused.holds_left.checked_sub(1)?;
-        Some(timeout.map_or(left, |timeout| left.min(timeout / 2)))
+        Some(
+            metadata
+                .timeout
+                .map_or(left, |timeout| left.min(timeout / 2)),
+        )
     }
+}
+
+fn go_client(metadata: &Metadata) -> Option<SocketAddr> {
+    metadata.address.filter(|_| metadata.is_grpc_go)
+}
+
+fn after(pause: Option<Duration>, refuse: impl FnOnce() + 'static) {
+    let Some(pause) = pause else {
+        return refuse();
+    };
+    spawn_local(async move {
+        sleep(pause).await;
+        refuse();
+    });
 }

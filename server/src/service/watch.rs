@@ -77,6 +77,7 @@ impl Watch {
         let status = tokio::select! {
             biased;
             status = self.stream_monitor.ended(&metadata) => status,
+            refusal = self.member.behind() => refusal.into(),
             status = session.run() => status,
             refusal = role.ended() => GrpcStatus::reopen(refusal),
         };

@@ -60,10 +60,7 @@ pub enum StandbyError {
 impl From<Refusal> for StandbyError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::NoLeader
-            | Refusal::LeaderChanged
-            | Refusal::LeaderLost
-            | Refusal::OutOfOrder => Self::Moved,
+            Refusal::NoLeader | Refusal::LeaderLost | Refusal::OutOfOrder => Self::Moved,
             refusal => Self::Refused(refusal),
         }
     }

@@ -213,16 +213,17 @@ pub enum Refusal {
     /// A learner does not serve this request.
     #[error("a learner does not serve this request")]
     LearnerUnsupported,
-    /// The leader changed while the request was running. A write may or may not be applied.
-    #[error("the leader changed")]
-    LeaderChanged,
+    /// This member does not apply what the cluster commits. Try another member.
+    #[error("the member lags behind the cluster")]
+    Behind,
     /// The new leader did not take over in time. It may still do so.
     #[error("the next leader did not take over in time")]
     TransferTimeout,
     /// The request timed out. A write may or may not be applied.
     #[error("the request timed out")]
     Timeout,
-    /// The request timed out, and a new leader was elected meanwhile. A write may or may not be applied.
+    /// A new leader was elected before the request had a result. A write may or may not be applied. It gets one of etcd's
+    /// timeouts, because applications repeat a call after "leader changed", which etcd returns only for reads.
     #[error("the request timed out, and the leader was lost meanwhile")]
     LeaderLost,
     /// The request timed out, and this member had no connection to the leader for part of that time. A write may or may

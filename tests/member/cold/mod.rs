@@ -10,7 +10,7 @@ use keystead_lossyfs::HeldReads;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use keystead_tests::{Random, Unary};
+use keystead_tests::{Random, Unary, keep_alive};
 use tonic::Streaming;
 use tonic::transport::Channel;
 
@@ -50,6 +50,8 @@ impl ColdMember {
     async fn cool(&mut self) {
         self.0.server.terminate();
         self.0.server.restart().await;
+        // The first renewal after a restart may wait for the log, which clears the lease's checkpoint.
+        keep_alive(self.channel(), LEASE).await.expect("a renewal");
     }
 
     /// Keeps the reads of the store's file waiting.

@@ -5,7 +5,8 @@
 //! when it applies the entry, even if the leader fails before it responds. The results are the same on every member.
 //!
 //! A leader accepts a batch only in the term for which it was sent. Once an entry of a later term is applied here, a
-//! pending batch of an earlier term can no longer be committed.
+//! pending batch of an earlier term can no longer be committed. Its outcome is still unknown: a snapshot may have
+//! replaced the entry that contains it.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::RandomState;
@@ -105,7 +106,7 @@ impl ForwardedWrites {
             late
         };
         for replies in late {
-            replies.refuse(&Refusal::LeaderChanged);
+            replies.refuse(&Refusal::LeaderLost);
         }
     }
 
@@ -176,7 +177,7 @@ mod tests {
         forwards.term_applied(3);
         assert_eq!(*told.0.lock(), []);
         forwards.term_applied(4);
-        assert_eq!(*told.0.lock(), [(1, Err(Refusal::LeaderChanged))]);
+        assert_eq!(*told.0.lock(), [(1, Err(Refusal::LeaderLost))]);
         assert!(forwards.take_back(later).is_some());
     }
 

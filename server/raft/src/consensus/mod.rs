@@ -7,6 +7,7 @@ pub(crate) mod tail;
 mod term;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -70,7 +71,7 @@ impl Consensus {
     /// Proposes records, each with a token that the sink chooses. Never blocks. Each token gets exactly one response:
     /// the result or a refusal. After [`Refusal::NotUnderstood`] and [`Refusal::NoLeader`], the record was not
     /// proposed. After
-    /// [`Refusal::Timeout`], [`Refusal::LeaderLost`], [`Refusal::ConnectionLost`], [`Refusal::LeaderChanged`] and
+    /// [`Refusal::Timeout`], [`Refusal::LeaderLost`], [`Refusal::ConnectionLost`] and
     /// [`Refusal::Stopped`], it may have been applied or may still be.
     pub fn propose(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>) {
         self.0.queue.push(sink, self.understood(sink, batch));
@@ -151,7 +152,7 @@ impl Consensus {
     ///
     /// # Errors
     /// [`Refusal::NotLeader`] and etcd's refusals of a change: nothing was changed. [`Refusal::Timeout`],
-    /// [`Refusal::LeaderChanged`] and [`Refusal::Stopped`]: the change may have been made, or may still be.
+    /// [`Refusal::LeaderLost`] and [`Refusal::Stopped`]: the change may have been made, or may still be.
     pub async fn change_members(&self, change: &MemberChange) -> Result<Vec<Member>, Refusal> {
         let changed = self.0.members.change(change).await;
         if let MemberChange::Promote(_) = change {
@@ -214,6 +215,19 @@ impl Consensus {
         self.0.member_state.applied()
     }
 
+    /// The log position up to which another member, as the leader, has reported entries as committed. It advances even
+    /// while this member's disk hangs.
+    pub fn leader_committed(&self) -> u64 {
+        self.0.member_state.leader_committed.load(Ordering::Relaxed)
+    }
+
+    /// The current term, if this member [`leads`](Self::leads) or has just heard from its leader.
+    pub fn active_term(&self) -> Option<u64> {
+        let silence = self.0.member_state.leader_silence();
+        let follows = silence.is_some_and(|it| it < self.0.election_timeout / 2);
+        (follows || self.leads()).then(|| self.status().term)
+    }
+
     fn is_leader(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
         let member_state = &self.0.member_state;
         member_state.is_leader(metrics.state, metrics.current_term)
@@ -244,15 +258,29 @@ impl Consensus {
     /// Sends a request to the leader's observer ([`Observer::answer_request`]) and waits up to `patience` for the response.
     ///
     /// # Errors
-    /// [`Refusal::NoLeader`]: no other member leads, or the leader did not respond. It may have received the request.
+    /// [`Refusal::NoLeader`]: no other member leads, or the leader did not respond or was replaced. It may have received the request.
     pub async fn ask_leader(&self, request: Bytes, patience: Duration) -> Result<Bytes, Refusal> {
         let leader = self.0.raft.metrics().borrow_watched().current_leader;
         let leader = leader.filter(|leader| *leader != self.0.identity.member_id);
-        let connections = self.0.peers.connections(leader.ok_or(Refusal::NoLeader)?);
+        let leader = leader.ok_or(Refusal::NoLeader)?;
+        let connections = self.0.peers.connections(leader);
         let asking = connections.calls.call(ask::What::Request(request));
-        match tokio::time::timeout(patience, asking).await {
-            Ok(Ok(answer::What::Response(answer))) => Ok(answer),
-            _ => Err(Refusal::NoLeader),
+        let mut metrics = self.0.raft.server_metrics();
+        let replaced = async {
+            while metrics.changed().await.is_ok() {
+                let current = metrics.borrow_watched().current_leader;
+                if current.is_some_and(|current| current != leader) {
+                    break;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = tokio::time::timeout(patience, asking) => match answer {
+                Ok(Ok(answer::What::Response(answer))) => Ok(answer),
+                _ => Err(Refusal::NoLeader),
+            },
+            () = replaced => Err(Refusal::NoLeader),
         }
     }
 

@@ -5,6 +5,9 @@
 //! 3. It pings the other voters. If those that report the same loss are a quorum, the one with the longest log campaigns. They
 //!    all compare the same reports, so the vote is not split.
 //!
+//! Connections that the voter has dialled back pass through the leader's peer port, so a restart of a proxy there closes them
+//! too. In that case the leader gets time to connect again.
+//!
 //! Until step 3 nothing in openraft changes, so a minority disturbs no leader. If a step fails, the timeout elects as usual.
 //! Members of earlier releases report nothing, but they vote.
 //!
@@ -40,6 +43,8 @@ pub(crate) struct Failover {
     election_timeout: Duration,
     /// How long a quorum waits for the reports of the remaining voters, one of which may have a longer log.
     patience: Duration,
+    /// The time in which a running leader connects again, which it does for its next heartbeat.
+    reconnect_time: Duration,
 }
 
 /// This member's state when it has lost its leader.
@@ -60,6 +65,7 @@ impl Failover {
             me: config.identity.member_id,
             election_timeout: config.election_timeout,
             patience: config.election_timeout / 4,
+            reconnect_time: (config.election_timeout / 4).max(2 * config.heartbeat),
         }
     }
 
@@ -75,23 +81,28 @@ impl Failover {
         }
     }
 
-    /// Waits until the leader's connections close, and then tries to replace it.
+    /// Tries to replace the leader whenever it has no connection. After a restart of this member, it may never have had one.
     async fn watch(&self, leader: Leader) {
         let Leader::Other { id, .. } = leader else {
             return pending().await;
         };
         let inbound = &self.peers.shared.inbound;
-        inbound.any_open(id).await;
-        inbound.all_closed(id).await;
-        tokio::select! {
-            biased;
-            () = inbound.any_open(id) => {}
-            () = sleep(self.election_timeout) => {}
-            () = self.replace(id) => {}
+        loop {
+            inbound.all_closed(id).await;
+            tokio::select! {
+                biased;
+                () = inbound.any_open(id) => {}
+                () = sleep(self.election_timeout) => {}
+                () = self.replace(id) => {}
+            }
+            inbound.any_open(id).await;
         }
     }
 
     async fn replace(&self, leader: u64) {
+        if self.peers.shared.inbound.last_closed_was_dial_back(leader) {
+            sleep(self.reconnect_time).await;
+        }
         // A process that ends may close its listener last.
         let mut pause = PAUSE;
         while !connect::is_refused(&self.peers.shared, leader).await {

@@ -32,6 +32,8 @@ pub(crate) struct MemberState {
     applied: AtomicU64,
     /// The term of the last applied entry.
     applied_term: AtomicU64,
+    /// The highest commit position in a leader's heartbeat.
+    pub(crate) leader_committed: AtomicU64,
     /// The term of the last vote that this member has begun to save.
     vote_term: AtomicU64,
     /// Whether this member leads and has applied everything from earlier terms.
@@ -67,6 +69,7 @@ impl MemberState {
             member_id,
             applied: AtomicU64::new(0),
             applied_term: AtomicU64::new(0),
+            leader_committed: AtomicU64::new(0),
             vote_term: AtomicU64::new(0),
             leading: AtomicBool::new(false),
             lone_voter: AtomicBool::new(false),

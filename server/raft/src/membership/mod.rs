@@ -86,7 +86,7 @@ impl Members {
     ///
     /// # Errors
     /// [`Refusal::NotLeader`] and the refusals in `rules`: nothing was changed. [`Refusal::Timeout`],
-    /// [`Refusal::LeaderChanged`] and [`Refusal::Stopped`]: the change may have been made, or may still be.
+    /// [`Refusal::LeaderLost`] and [`Refusal::Stopped`]: the change may have been made, or may still be.
     pub(crate) async fn change(&self, change: &MemberChange) -> Result<Vec<Member>, Refusal> {
         let changing = async {
             let _turn = self.turn.lock().await;
@@ -245,7 +245,7 @@ fn write_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Wr
         RaftError::Fatal(_) => Refusal::Stopped,
         RaftError::APIError(error) => match error {
             ClientWriteError::ForwardToLeader(_) => Refusal::NotLeader,
-            ClientWriteError::LogEntryDiscarded(_) => Refusal::LeaderChanged,
+            ClientWriteError::LogEntryDiscarded(_) => Refusal::LeaderLost,
             ClientWriteError::PreconditionFailed(_)
             | ClientWriteError::ChangeMembershipError(InProgress(_) | UncommittedLeaderLog(_)) => {
                 return WriteError::Retry;

@@ -33,7 +33,7 @@ pub(crate) async fn connect(
         Ok(dialled) => dialled,
         Err(_) => tokio::select! {
             dialled = direct => dialled,
-            Some(connection) = by_dial_back(shared, target, line) => Ok(connection),
+            connection = until_dialled_back(shared, target, line) => Ok(connection),
         },
     }
 }
@@ -47,8 +47,15 @@ pub(crate) async fn directly(
     let mut failed = io::Error::other("the member's peer URLs are not known").into();
     for url in shared.member_state.addresses.of(target) {
         let dialling = async {
-            let socket = dial::connect(&url, shared.tls.as_ref()).await?;
-            greet(shared, target, line, OpenConnection::over(socket)).await
+            let fallback = shared.last_addresses.open(target, &url);
+            let (socket, address) = dial::connect_or(&url, fallback, shared.tls.as_ref()).await?;
+            let connection = greet(shared, target, line, OpenConnection::over(socket)).await?;
+            if let Some(address) = address.filter(|_| line == Line::Calls) {
+                shared
+                    .last_addresses
+                    .connected(target, url.clone(), address);
+            }
+            Ok(connection)
         };
         match timeout(shared.timing.dial, dialling).await {
             Ok(Ok(connection)) => return Ok(connection),
@@ -73,12 +80,23 @@ async fn redial(shared: &Shared, target: u64, line: Line) -> OpenConnection {
 pub(crate) async fn is_refused(shared: &Shared, target: u64) -> bool {
     let urls = shared.member_state.addresses.of(target);
     for url in &urls {
-        let dialled = dial::connect(url, shared.tls.as_ref()).await;
+        let fallback = shared.last_addresses.last(target, url);
+        let dialled = dial::connect_or(url, fallback, shared.tls.as_ref()).await;
         if !dialled.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
             return false;
         }
     }
     !urls.is_empty()
+}
+
+/// Asks for a dial back now, and again whenever `target` connects: the hanging dial may go to the address of its former host.
+async fn until_dialled_back(shared: &Shared, target: u64, line: Line) -> OpenConnection {
+    loop {
+        if let Some(connection) = by_dial_back(shared, target, line).await {
+            return connection;
+        }
+        shared.inbound.next_arrival(target).await;
+    }
 }
 
 async fn by_dial_back(shared: &Shared, target: u64, line: Line) -> Option<OpenConnection> {

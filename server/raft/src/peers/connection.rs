@@ -33,7 +33,7 @@ use crate::types::type_config::TypeConfig;
 const WAITING_COMMANDS: usize = 256;
 /// While more than this waits for the socket, no further request is taken from the queue.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
-/// After a failed dial, requests fail at once for this long. The time doubles with each failure, up to the longest.
+/// After a failed dial, requests fail at once for this long, or until the member connects. The time doubles with each failure, up to the longest.
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const LONGEST_BACKOFF: Duration = Duration::from_millis(250);
 
@@ -241,7 +241,13 @@ struct ConnectionTask {
 
 impl ConnectionTask {
     async fn run(mut self) {
+        let mut arrivals = 0;
         while let Some(command) = self.commands.recv().await {
+            let before =
+                std::mem::replace(&mut arrivals, self.shared.inbound.arrivals(self.target));
+            if before != arrivals {
+                self.backoff = None;
+            }
             if let Some((error, until, _)) = &self.backoff
                 && Instant::now() < *until
             {
@@ -264,6 +270,9 @@ impl ConnectionTask {
                     *self.opened.lock() = Some(Instant::now());
                     let error = self.exchange(connection, command).await;
                     *self.opened.lock() = None;
+                    if self.purpose == Purpose::Calls {
+                        self.shared.last_addresses.disconnected(self.target);
+                    }
                     drop(connected);
                     metrics.disconnections.add(1);
                     self.warn_once(&error);

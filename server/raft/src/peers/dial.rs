@@ -2,8 +2,10 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
+use tokio::time::timeout;
 
 use super::encryption;
 use super::socket::Socket;
@@ -11,26 +13,41 @@ use crate::config::PeerTls;
 #[cfg(feature = "simulation")]
 use keystead_storage::blocking::simulated;
 
+/// How long a dial that has a fallback address waits for DNS. An election may be waiting for the dial.
+const LOOKUP_LIMIT: Duration = Duration::from_millis(50);
+
 /// Connects to a peer URL. `tls` is needed for `https` and `unixs`.
 pub(crate) async fn connect(url: &str, tls: Option<&PeerTls>) -> io::Result<Box<dyn Socket>> {
+    Ok(connect_or(url, None, tls).await?.0)
+}
+
+/// Like [`connect`], but dials `fallback` if the lookup of the host fails or is slow. Also returns the TCP address.
+pub(super) async fn connect_or(
+    url: &str,
+    fallback: Option<SocketAddr>,
+    tls: Option<&PeerTls>,
+) -> io::Result<(Box<dyn Socket>, Option<SocketAddr>)> {
     let local_ip = tls.and_then(|tls| tls.local_ip);
     match url.split_once("://") {
         #[cfg(feature = "simulation")]
         Some(("http", authority)) if simulated() => {
             let stream = turmoil::net::TcpStream::connect(authority).await?;
-            Ok(Box::new(
-                super::faulty_connection::FaultyConnection::dialled(stream)?,
-            ))
+            let socket = super::faulty_connection::FaultyConnection::dialled(stream)?;
+            Ok((Box::new(socket), None))
         }
-        Some(("http", authority)) => Ok(Box::new(connect_tcp(authority, local_ip).await?)),
-        Some(("https", authority)) => {
-            let socket = connect_tcp(authority, local_ip).await?;
-            encryption::connect(tls, host(authority), Box::new(socket)).await
+        Some((scheme @ ("http" | "https"), authority)) => {
+            let socket = connect_tcp(&resolve(authority, fallback).await?, local_ip).await?;
+            let address = socket.peer_addr().ok();
+            let mut socket: Box<dyn Socket> = Box::new(socket);
+            if scheme == "https" {
+                socket = encryption::connect(tls, host(authority), socket).await?;
+            }
+            Ok((socket, address))
         }
-        Some(("unix", path)) => Ok(Box::new(UnixStream::connect(path).await?)),
+        Some(("unix", path)) => Ok((Box::new(UnixStream::connect(path).await?), None)),
         Some(("unixs", path)) => {
-            let socket = UnixStream::connect(path).await?;
-            encryption::connect(tls, host(path), Box::new(socket)).await
+            let socket = Box::new(UnixStream::connect(path).await?);
+            Ok((encryption::connect(tls, host(path), socket).await?, None))
         }
         _ => Err(io::Error::new(
             io::ErrorKind::Unsupported,
@@ -39,17 +56,28 @@ pub(crate) async fn connect(url: &str, tls: Option<&PeerTls>) -> io::Result<Box<
     }
 }
 
-async fn connect_tcp(authority: &str, local_ip: Option<IpAddr>) -> io::Result<TcpStream> {
+async fn resolve(authority: &str, fallback: Option<SocketAddr>) -> io::Result<Vec<SocketAddr>> {
+    let lookup = lookup_host(authority);
+    let Some(fallback) = fallback else {
+        return Ok(lookup.await?.collect());
+    };
+    Ok(match timeout(LOOKUP_LIMIT, lookup).await {
+        Ok(Ok(addresses)) => addresses.collect(),
+        Ok(Err(_)) | Err(_) => vec![fallback],
+    })
+}
+
+async fn connect_tcp(addresses: &[SocketAddr], local_ip: Option<IpAddr>) -> io::Result<TcpStream> {
     let socket = match local_ip {
-        Some(local_ip) => connect_from(local_ip, authority).await?,
-        None => TcpStream::connect(authority).await?,
+        Some(local_ip) => connect_from(local_ip, addresses).await?,
+        None => TcpStream::connect(addresses).await?,
     };
     socket.set_nodelay(true)?;
     Ok(socket)
 }
 
 /// Connects from `local_ip` to the first address of the same family that accepts.
-async fn connect_from(local_ip: IpAddr, authority: &str) -> io::Result<TcpStream> {
+async fn connect_from(local_ip: IpAddr, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     let unusable = |kind, why: &str| {
         let text = format!("cannot connect from {local_ip} (SetMemberLocalAddr): {why}");
         io::Error::new(kind, text)
@@ -58,7 +86,7 @@ async fn connect_from(local_ip: IpAddr, authority: &str) -> io::Result<TcpStream
         io::ErrorKind::AddrNotAvailable,
         "the member has no address of that family",
     );
-    let addresses = lookup_host(authority).await?;
+    let addresses = addresses.iter().copied();
     for address in addresses.filter(|address| address.is_ipv4() == local_ip.is_ipv4()) {
         let socket = match local_ip {
             IpAddr::V4(_) => TcpSocket::new_v4()?,
@@ -80,5 +108,20 @@ fn host(authority: &str) -> &str {
     match authority.rsplit_once(':') {
         Some((host, _)) if !host.contains('/') => host,
         _ => "localhost",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_fallback_address_is_used_only_if_the_lookup_fails() {
+        let fallback = SocketAddr::from(([127, 0, 0, 1], 1));
+        let found = resolve("127.0.0.2:2", Some(fallback)).await.unwrap();
+        assert_eq!(found, [SocketAddr::from(([127, 0, 0, 2], 2))]);
+        // Without a port, the lookup fails before it asks a name server.
+        assert_eq!(resolve("member", Some(fallback)).await.unwrap(), [fallback]);
+        assert!(resolve("member", None).await.is_err());
     }
 }

@@ -27,6 +27,7 @@ pub(crate) mod handshake;
 pub(crate) mod histories;
 mod history_rules;
 mod inbound;
+mod last_addresses;
 pub(crate) mod member_list;
 mod network;
 mod older_copy;
@@ -65,6 +66,7 @@ use connection::PeerConnection;
 use dial_back::DialBacks;
 use histories::Histories;
 use inbound::Inbound;
+use last_addresses::LastAddresses;
 use older_copy::Witness;
 
 /// How long a peer may take to answer on the log's connection: its disk may be slow.
@@ -93,6 +95,7 @@ pub(crate) struct Shared {
     /// Distinguishes this process from one that runs on a clone of its data.
     pub(crate) process: u64,
     pub(crate) inbound: Inbound,
+    last_addresses: LastAddresses,
     /// What this member reports in its answers to pings; see `leading/failover.rs`.
     pub(crate) leader_loss: Mutex<Option<LeaderLoss>>,
 }
@@ -127,6 +130,7 @@ impl Shared {
             agreement: Agreement::new(config.identity.member_id, reader),
             dial_backs: DialBacks::new(),
             inbound: Inbound::default(),
+            last_addresses: LastAddresses::default(),
             leader_loss: Mutex::default(),
         }
     }

@@ -359,7 +359,7 @@ impl Proposer {
                 }));
             }
             // The next leader may still commit it.
-            Err(_) => replies.refuse(&Refusal::LeaderChanged),
+            Err(_) => replies.refuse(&Refusal::LeaderLost),
         });
         let write = self.raft.write(proposal).with_leader(term);
         // An error means that the core has ended. It dropped the callback, which answered the waiters.

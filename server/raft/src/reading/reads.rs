@@ -240,10 +240,22 @@ impl Ask {
 }
 
 impl ReadContext {
-    /// Starts a round with the current leader.
+    /// Starts a round with the current leader. It fails when the leader changes, because the old one may never respond.
     fn round(&self) -> Round {
+        let mut leading = self.leading.clone();
+        let leader = leading.borrow().leader;
+        let round = self.round_with(leader);
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                position = round => position,
+                _ = leading.wait_for(|now| now.leader != leader) => None,
+            }
+        })
+    }
+
+    fn round_with(&self, leader: Leader) -> Round {
         let (raft, peers, patience) = (self.raft.clone(), self.peers.clone(), self.patience);
-        let leader = self.leading.borrow().leader;
         match leader {
             Leader::Me { .. } => {
                 let (me, first) = (self.me, self.first_asked.clone());

@@ -3,6 +3,7 @@
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -36,7 +37,6 @@ pub(super) async fn answer_all(
     answers: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
     let (from, format) = (hello.from, Format::numbered(hello.newest_format));
-    let _open = server.shared.inbound.open(from);
     let mut is_first = true;
     let room = Arc::new(Semaphore::new(MAX_CALLS));
     let mut asked = JoinSet::new();
@@ -54,8 +54,12 @@ pub(super) async fn answer_all(
         if is_question && server.context.reader.was_removed(from) {
             return Err(disconnected());
         }
-        if hello.dials_back && (std::mem::take(&mut is_first) || is_question) {
+        if hello.dials_back && (is_first || is_question) {
             server.shared.dial_backs.heard(from, &answers);
+        }
+        if std::mem::take(&mut is_first) {
+            server.shared.inbound.arrived(from);
+            asked.spawn(boxed(resume_replication(server.context.raft.clone(), from)));
         }
         while asked.try_join_next().is_some() {}
         let answering = server.clone();
@@ -75,6 +79,15 @@ pub(super) async fn answer_all(
             answers.send(Answer { id, what }).await.ok();
             drop(permit);
         }));
+    }
+}
+
+/// Lets a leader reach a member that has just returned, without the pauses that follow earlier failures.
+async fn resume_replication(raft: Raft, member: u64) {
+    if raft.server_metrics().borrow_watched().state.is_leader() {
+        // Both fail only if the core has stopped.
+        raft.trigger().heartbeat().await.ok();
+        raft.trigger().reset_backoff([member]).await.ok();
     }
 }
 
@@ -109,6 +122,12 @@ impl PeerServer {
         let request = translate::parse_append(append).map_err(unknown)?;
         let (vote, prev) = (request.vote, request.prev_log_id);
         let is_heartbeat = request.entries.is_empty();
+        // Noted before openraft sees it, because openraft may be waiting for the disk.
+        let committed = request
+            .leader_commit
+            .map_or(0, |it| position_after(it.index));
+        let leader_committed = &self.shared.member_state.leader_committed;
+        leader_committed.fetch_max(committed, Ordering::Relaxed);
         let mut appended = pin!(self.context.raft.append_entries(request));
         let early = match futures::poll!(&mut appended) {
             std::task::Poll::Ready(done) => Some(done),

@@ -29,11 +29,9 @@ struct Session {
 
 pub(super) async fn receive(
     server: Arc<PeerServer>,
-    from: u64,
     mut frames: Reader,
     answers: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
-    let _open = server.shared.inbound.open(from);
     let mut session: Option<Session> = None;
     let mut answering = JoinSet::new();
     loop {

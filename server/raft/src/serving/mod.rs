@@ -106,7 +106,7 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
         match port.accept().await {
             Ok(accepted) => {
                 let opening = open(server.clone(), accepted);
-                connections.spawn(boxed(serve(server.clone(), opening)));
+                connections.spawn(boxed(serve(server.clone(), opening, false)));
             }
             Err(error) => {
                 tracing::warn!(%error, "could not accept a connection from a peer");
@@ -146,7 +146,7 @@ async fn dial_back_all(server: Arc<PeerServer>) {
             let dialled = connect::directly(&shared, member, Line::DialBack).await;
             dialled.map_err(io::Error::other)
         };
-        connections.spawn(boxed(serve(server.clone(), opening)));
+        connections.spawn(boxed(serve(server.clone(), opening, true)));
     }
 }
 
@@ -154,10 +154,11 @@ async fn dial_back_all(server: Arc<PeerServer>) {
 fn serve(
     server: Arc<PeerServer>,
     opening: impl Future<Output = io::Result<OpenConnection>>,
+    is_dial_back: bool,
 ) -> impl Future<Output = ()> {
     let permit = server.connection_limit.admit();
     async move {
-        let serving = async { connection(server, &permit, opening.await?).await };
+        let serving = async { connection(server, &permit, opening.await?, is_dial_back).await };
         let ended = tokio::select! {
             ended = serving => ended,
             () = permit.displaced() => Err(io::Error::other("a newer connection replaced it")),
@@ -177,6 +178,7 @@ async fn connection(
         mut frames,
         mut writer,
     }: OpenConnection,
+    is_dial_back: bool,
 ) -> io::Result<()> {
     let hello = timeout(HANDSHAKE_TIMEOUT, frames.next::<Hello>()).await?;
     if hello.is_err() && is_from_etcd(frames.unread()) {
@@ -212,10 +214,13 @@ async fn connection(
     frames.count(metrics.clone());
     let _connected = InProgress::begin(&metrics.connections);
     let (answers, written) = mpsc::channel(WAITING_ANSWERS);
+    let shared = server.shared.clone();
     let serving = async {
+        let is_lasting = matches!(hello.line(), Line::Calls | Line::Log);
+        let _open = is_lasting.then(|| shared.inbound.open(hello.from, is_dial_back));
         match hello.line() {
             Line::Calls => calls::answer_all(server, &hello, frames, answers).await,
-            Line::Log => log::receive(server, hello.from, frames, answers).await,
+            Line::Log => log::receive(server, frames, answers).await,
             Line::Snapshot => snapshot::receive(&server, &metrics, frames, answers).await,
             Line::Hash => hash::answer_all(&server, frames, answers).await,
             _ => Ok(()),
