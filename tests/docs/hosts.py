@@ -21,13 +21,13 @@ from terminal import TIMEOUT_SECS, Terminal
 REPOSITORY = Path(__file__).parents[2]
 HOSTS = [f"10.0.0.{n}" for n in (1, 2, 3, 4, 11, 12, 13)]
 # The name of a member, as a directory or at the end of a sentence.
-MEMBER = re.compile(r"\bm(\d)(?=[/.])")
+MEMBER = re.compile(r"\b(m|dr-)(\d)(?=[/.])")
 SCP = """#!/bin/bash
 target=${*: -1}
 exec cp "${@:1:$#-1}" "$HOSTS/${target%%:*}/${target#*:}"
 """
-# Times and the cluster's id differ in every run.
-VARYING = re.compile(r"\d{4}-\d\d-\d\dT[\d:]+Z|(?<=Keystead clients )[0-9a-f]{8}")
+# Times, ids and the lag differ in every run.
+VARYING = re.compile(r"\d{4}-\d\d-\d\dT[\d:]+Z|(?<=Keystead clients )[0-9a-f]{8}|(?<=Lag: )\S+|(?<=Timeline: )\S+")
 
 
 class MaskingTerminal(Terminal):
@@ -71,8 +71,9 @@ class Site:
             name, *lines = text.removeprefix("# ").splitlines()
             if language == "python":
                 (self.home / name).write_text(text)
-            elif name == "on 10.0.0.1, and likewise on the others":
-                for offset, host in enumerate(HOSTS[:3]):
+            elif name.endswith(", and likewise on the others"):
+                first = HOSTS.index(name.removeprefix("on ").partition(",")[0])
+                for offset, host in enumerate(HOSTS[first : first + 3]):
                     self.type(f"on {host}", *(shifted(line, offset) for line in lines))
             else:
                 self.type(name, *lines)
@@ -88,6 +89,11 @@ class Site:
             self._terminals[name] = MaskingTerminal(self._root / address, self._environment, shown_as, entrance)
         for line in lines:
             self._terminals[name].follow(line)
+
+    def restart(self, address: str, member: str) -> None:
+        """Kills the member of a host, and starts it again."""
+        self._terminals.pop(f"on {address}").close()
+        self.type(f"on {address}", f"$ keystead serve --config-file {member}/keystead.yaml")
 
     def lose(self, *addresses: str) -> None:
         """Replaces hosts with empty ones at the same addresses."""
@@ -153,4 +159,4 @@ def sections(page: str) -> dict[str, str]:
 
 def shifted(line: str, offset: int) -> str:
     """The line of the first host, for a later one."""
-    return MEMBER.sub(lambda member: f"m{int(member[1]) + offset}", line)
+    return MEMBER.sub(lambda member: f"{member[1]}{int(member[2]) + offset}", line)

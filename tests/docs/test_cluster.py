@@ -1,4 +1,4 @@
-"""docs/cluster.md works as it is printed, on hosts in network namespaces. So do the README's commands for a cluster."""
+"""docs/cluster.md, docs/standby.md and the README's cluster commands work as printed, on hosts in network namespaces."""
 
 import json
 import re
@@ -6,7 +6,7 @@ import shutil
 import time
 
 import pytest
-from hosts import REPOSITORY, Site, sections, wait_until
+from hosts import HOSTS, REPOSITORY, Site, sections, wait_until
 from network import OWN_ADDRESS
 
 PAGE = (REPOSITORY / "docs/cluster.md").read_text()
@@ -28,7 +28,7 @@ def test_the_page_has_the_commands_of_the_readme() -> None:
     block = re.search(r"```sh\n(keystead init .*?)```", (REPOSITORY / "README.md").read_text(), re.DOTALL)
     assert block
     for line in block.group(1).splitlines():
-        assert f"\n$ {line.partition('#')[0].strip()}\n" in PAGE
+        assert f"\n$ {line.partition('#')[0].strip()}\n" in re.sub(r"\n +", "\n", PAGE)
 
 
 def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(site: Site) -> None:
@@ -48,7 +48,7 @@ def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(s
         assert all(after[labels] > start for labels, start in before[host].items())
 
     site.network.unplug("10.0.0.3")
-    replacement, release = SECTIONS["Replace a dead member"].split("The program has held its lock")
+    replacement, release = SECTIONS["Replace a dead member"].split("The application has held its lock")
     site.follow(replacement)
     wait_until(lambda: site.voters() == {"m1", "m2", "m4"})
     # A write on a connection to the dead host would have an unknown outcome.
@@ -58,6 +58,28 @@ def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(s
     site.network.unplug("10.0.0.1")
     write = "keystead --profile cluster/worker --endpoints 10.0.0.4:2379 put app/key value"
     wait_until(lambda: site.run(write) == "OK\n")
+
+
+def test_a_standby_takes_over_and_the_former_primary_follows_it(site: Site) -> None:
+    def follows(host: str) -> bool:
+        status = site.run(f"keystead --profile cluster/admin --endpoints {host}:2379 standby status -w json")
+        return all(part in status for part in ('"role":"standby"', '"problem":null', '"source_revision":2'))
+
+    page = sections("standby.md")
+    site.follow(SECTIONS["Set up a secure cluster"])
+    site.run("keystead cert user cluster worker --prefix app/")
+    start, check = page["Start a standby"].split("3. Restart the primary's members")
+    site.follow(start)
+    for n in "123":
+        site.restart(f"10.0.0.{n}", f"m{n}")
+    wait_until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
+    wait_until(lambda: all(map(follows, HOSTS[-3:])))
+    site.follow(check)
+
+    site.follow(page["Switch over"])
+    wait_until(lambda: all(map(follows, HOSTS[:3])))
+    assert site.run("keystead --profile cluster/worker put app/key value") == "OK\n"
+    wait_until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
 
 
 def test_a_gateway_user_is_revoked_and_the_admin_profile_is_replaced(single: Site) -> None:
@@ -84,7 +106,7 @@ def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single
         ("member add m2 --learner --peer-urls https://localhost:3380", "added as learner"),
         ("cert member cluster localhost:3379", "Added the learner m2."),
         ("cert member cluster localhost:4379", "the learner m2 is still joining"),
-        ("cert member cluster m2=localhost:4379 --replace m2", "Added the learner m2 in the place of m2."),
+        ("cert member cluster m2=localhost:4379 --replace m2", "Added the learner m2 in place of m2."),
     ]:
         assert expected in single.run(f"keystead --profile cluster/admin {words}"), words
     assert single.run("keystead --profile cluster/admin user list") == "root\n"
