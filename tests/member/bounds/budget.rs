@@ -63,6 +63,29 @@ async fn a_call_whose_answer_can_never_fit_is_refused_and_changes_nothing() {
     assert_eq!(keys.kvs.len(), KEYS);
     let refusals = r#"keystead_memory_refusals_total{part="answers"}"#;
     assert_eq!(metric(&server, refusals).await, 6);
+    let log = server.log();
+    assert!(log.contains("refused a call that exceeds a memory limit"));
+    assert_all_memory_returns(&server).await;
+}
+
+#[tokio::test]
+async fn a_page_that_can_never_fit_is_shortened() {
+    let server = member(16).await;
+    let mut request = RangeRequest {
+        limit: 10_000,
+        ..range("k", "l")
+    };
+    let mut keys = Vec::new();
+    while keys.len() < KEYS {
+        let page = request.clone().send(server.channel()).await;
+        let page = page.expect("a shorter page");
+        assert_eq!(page.count as usize, KEYS - keys.len());
+        keys.extend(page.kvs.into_iter().map(|kv| kv.key));
+        assert_eq!(page.more, keys.len() < KEYS);
+        request.key = key(keys.len()).into();
+    }
+    assert_eq!(keys, Vec::from_iter((0..KEYS).map(key)));
+    assert!(metric(&server, "keystead_memory_shortened_pages_total").await > 0);
     assert_all_memory_returns(&server).await;
 }
 

@@ -9,7 +9,8 @@ use keystead_proto::etcdserverpb::{
     MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, RangeRequest, StatusRequest,
     WatchRequest,
 };
-use keystead_tests::{Cluster, Kind, Link, Unary, eventually};
+use keystead_tests::{Cluster, Kind, Link, Unary, eventually, http, oracle};
+use tokio::process::Command;
 use tokio::time::sleep;
 use tonic::{Request, Status};
 
@@ -29,6 +30,27 @@ async fn a_learner_catches_up_is_promoted_and_exits_after_its_removal() {
             run_learner(&mut cluster).await;
         }
     }
+}
+
+/// A busy Go client whose endpoints include the learner must find the voter for its keepalives. With etcd it may not.
+async fn renew_with_go_client(cluster: &Cluster, voter: usize) {
+    let Some(program) = oracle("concurrency") else {
+        return;
+    };
+    let [voter, learner] = [voter, NEW].map(|member| cluster.members()[member].address());
+    let endpoints = format!("http://{voter},http://{learner}");
+    eventually("a keepalive stream that meets the learner", async || {
+        let mut go = Command::new(&program);
+        go.args(["-renew", "-workers", "8", "-endpoint", &endpoints]);
+        let go = go.output().await.expect("Go's client starts");
+        assert!(go.status.success(), "{go:?}");
+        let metrics = http(learner, http::Request::get("/metrics"), "").await;
+        let none = "\nkeystead_keepalives_refused_total 0\n";
+        (!metrics.text().await.contains(none)).then_some(())
+    })
+    .await;
+    let log = cluster.members()[NEW].log();
+    assert!(log.contains("refused a client's keepalives"));
 }
 
 async fn run_learner(cluster: &mut Cluster) {
@@ -63,6 +85,9 @@ async fn run_learner(cluster: &mut Cluster) {
     let refused = ["write", "stream"].map(|call| format!("{call}: {NOT_ON_A_LEARNER}"));
     let answers = [&served[..], &refused].concat();
     assert_eq!(answers_with_leader_required(cluster).await, answers);
+    if cluster.kind() == Kind::Keystead {
+        renew_with_go_client(cluster, follower).await;
+    }
     cluster.network().isolate(NEW, Link::Hold);
     if cluster.kind() == Kind::Keystead {
         let isolated = ["status", "read"].map(|call| format!("{call}: etcdserver: no leader"));

@@ -57,6 +57,10 @@ async fn the_joined_parts_of_a_stream_equal_the_range() {
         get("k05"),
         get("missing"),
         RangeRequest {
+            sort_order: 1,
+            ..everything()
+        },
+        RangeRequest {
             limit: 25,
             ..everything()
         },

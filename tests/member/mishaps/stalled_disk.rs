@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use http::Request;
 use keystead_tests::{Cluster, Kind, Server, eventually, http};
+use tonic::Code;
 
+use super::streams::{end, watch};
 use super::{leader_among, logs, put_eventually};
 use crate::power::disk::{LossyDirectory, OnLossyDisk};
 
@@ -40,6 +42,8 @@ async fn leader_is_replaced(disk_name: &str) {
     cluster.ready().await;
     let sick = cluster.leader().await;
     let others = [(sick + 1) % 3, (sick + 2) % 3];
+    let events = watch(cluster.channel(sick), false).await;
+    let mut events = events.expect("the stream opens");
     disks[sick].disk.hang_syncs();
     put_eventually(&cluster, others[0], "k", "meets the disk").await;
     leader_among(&cluster, &others, sick).await;
@@ -68,10 +72,25 @@ async fn leader_is_replaced(disk_name: &str) {
     })
     .await;
 
+    // While only its store hangs, the member applies entries until it reaches the limit of unflushed bytes.
+    if disk_name == "log" {
+        let reopened = watch(cluster.channel(sick), false).await;
+        for stream in [&mut events, &mut reopened.expect("the stream opens")] {
+            let status = end(stream).await.expect("an error");
+            assert_eq!(status.code(), Code::Unavailable);
+            assert!(status.message().contains("lags behind"), "{status}");
+        }
+    }
+
     disks[sick].disk.slow_syncs(Duration::ZERO);
     page(server, "/readyz", "200").await;
     put_eventually(&cluster, sick, "k", "after the stall").await;
     cluster.assert_equal().await;
+    eventually("a watch that is served again", async || {
+        let mut events = watch(cluster.channel(sick), false).await.ok()?;
+        events.message().await.ok()?
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -30,7 +30,7 @@ fn request_stream<M: Send + 'static>(
     request
 }
 
-async fn watch(
+pub(super) async fn watch(
     channel: Channel,
     requires_leader: bool,
 ) -> Result<Streaming<WatchResponse>, Status> {
@@ -57,7 +57,7 @@ async fn keep_alive(
 }
 
 /// Reads a stream to its end, ignoring the messages. Returns the error if it ends with one.
-async fn end<T>(stream: &mut Streaming<T>) -> Option<Status> {
+pub(super) async fn end<T>(stream: &mut Streaming<T>) -> Option<Status> {
     loop {
         match stream.message().await {
             Ok(Some(_)) => {}

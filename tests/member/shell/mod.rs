@@ -4,6 +4,7 @@ mod command_tree;
 mod container;
 mod coordination;
 mod downgrade;
+mod get;
 mod mistakes;
 mod names;
 mod registry;
