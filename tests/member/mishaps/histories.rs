@@ -6,7 +6,7 @@ use std::process::Command;
 use keystead_proto::etcdserverpb::{MemberAddRequest, MemberListRequest};
 use keystead_tests::{Cluster, Kind, Server, Unary, eventually, free_address, keystead, output_of};
 
-use super::volumes::{copy, data, stops, three_members};
+use super::volumes::{copy, data, stops};
 use super::{TIMING, get, put_eventually};
 
 const OTHER_HISTORY: &str = "has another history than";
@@ -67,6 +67,12 @@ async fn read(cluster: &Cluster, member: usize) -> Option<String> {
     .await
 }
 
+/// The relays of other clusters admit only the members' own processes, so no command and no clone.
+async fn direct_cluster() -> Cluster {
+    let cluster = Cluster::start_direct(Kind::Keystead, 3, &TIMING).await;
+    cluster.expect("only etcd may be missing")
+}
+
 /// Adds and starts a spare member.
 async fn add(cluster: &mut Cluster, member: usize) {
     let request = MemberAddRequest {
@@ -114,7 +120,7 @@ async fn an_emptied_founder_stops_for_good_and_the_survivor_can_be_recovered() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_survivor_of_an_emptied_majority_keeps_its_data_and_does_not_join_it() {
-    let mut cluster = three_members().await;
+    let mut cluster = direct_cluster().await;
     put_eventually(&cluster, 2, "k", "old").await;
     (0..3).for_each(|member| cluster.member(member).kill());
     for member in [0, 1] {
@@ -141,7 +147,7 @@ async fn the_survivor_of_an_emptied_majority_keeps_its_data_and_does_not_join_it
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_members_form_a_cluster_only_with_the_same_state_and_only_once() {
-    let mut cluster = three_members().await;
+    let mut cluster = direct_cluster().await;
     put_eventually(&cluster, 0, "k", "first").await;
     let first = save(&mut cluster, "first.db");
     put_eventually(&cluster, 0, "k", "second").await;
@@ -181,7 +187,7 @@ async fn a_force_flag_that_stays_in_the_configuration_drops_no_later_member() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clone_of_a_running_member_stops_without_taking_its_client_url() {
-    let mut cluster = three_members().await;
+    let mut cluster = direct_cluster().await;
     let original = cluster.member(1);
     let cloned = original.directory().join("clone");
     original.terminate();
@@ -214,4 +220,33 @@ async fn new_initial_members_do_not_bootstrap_beside_one_that_has_a_cluster() {
     first.set_flag("--initial-cluster", &alone);
     first.restart().await;
     stops(cluster.member(1), "would begin a second one").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_history_that_an_older_copy_began_is_not_mixed_with_the_original_one() {
+    // The first member must lead until it is killed, so that the older copy cannot repeat its own term.
+    let cluster = Cluster::start_direct(Kind::Keystead, 3, &["--election-timeout", "3000"]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    cluster.member(2).terminate();
+    let reverted = cluster.member(1);
+    let older = reverted.directory().join("older");
+    reverted.terminate();
+    copy(&data(reverted), &older);
+    reverted.restart().await;
+    // The log records that an entry is committed with the next one.
+    for value in ["only copy", "of", "these writes"] {
+        put_eventually(&cluster, 0, "k", value).await;
+    }
+    (0..2).for_each(|member| cluster.member(member).kill());
+    cluster.member(1).wipe();
+    copy(&older, &data(cluster.member(1)));
+    (1..3).for_each(|member| cluster.member(member).launch());
+    put_eventually(&cluster, 1, "k", "other").await;
+    cluster.member(0).launch();
+    eventually("a member to stop", async || {
+        let mut logs = cluster.members().iter().map(Server::log);
+        logs.any(|log| log.contains(OTHER_HISTORY) || log.contains("older copy"))
+            .then_some(())
+    })
+    .await;
 }

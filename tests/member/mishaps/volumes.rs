@@ -8,7 +8,7 @@ use keystead_tests::{Cluster, Kind, Server, eventually};
 
 use super::{TIMING, get, put_eventually};
 
-pub(super) async fn three_members() -> Cluster {
+async fn three_members() -> Cluster {
     let cluster = Cluster::start(Kind::Keystead, 3, &TIMING).await;
     cluster.expect("only etcd may be missing")
 }

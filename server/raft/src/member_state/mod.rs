@@ -111,6 +111,10 @@ impl MemberState {
         self.applied_term.load(Ordering::Acquire)
     }
 
+    pub(crate) fn vote_term(&self) -> u64 {
+        self.vote_term.load(Ordering::Acquire)
+    }
+
     pub(crate) fn begin_vote(&self, term: u64) {
         self.vote_term.store(term, Ordering::Release);
         self.vote_begun.notify_one();

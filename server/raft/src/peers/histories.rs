@@ -13,6 +13,7 @@ use keystead_proto::peer::{Claim, Relation};
 use keystead_state::Reader;
 use keystead_storage::data_dir::{Incarnation, Marker};
 use keystead_storage::halt::halt;
+use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 
 use super::history_rules::{self as rules, Cause};
@@ -20,6 +21,7 @@ use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::log_storage::{self, LogReader};
 use crate::member_state::MemberState;
+use crate::types::type_config::{LogId, TypeConfig};
 
 /// What this member knows about its own history and that of the others.
 pub(crate) struct Histories {
@@ -160,6 +162,37 @@ impl Histories {
         }
     }
 
+    /// Stops this member if a leader that it would follow contradicts an entry that it has applied. That leader was elected
+    /// with the vote of an older copy, which this member did not see start. openraft assumes that committed entries match.
+    pub(crate) fn check_leader(&self, request: &AppendEntriesRequest<TypeConfig>) {
+        let (leader, saved) = (request.vote.leader_id, self.log.saved_vote());
+        let own_term = saved.map_or(0, |vote| vote.leader_id.term);
+        if leader.term < own_term.max(self.member_state.vote_term()) {
+            return;
+        }
+        let (applied, applied_term) = (
+            self.member_state.applied(),
+            self.member_state.applied_term(),
+        );
+        let contradicts = |id: &LogId| match id.index + 1 == applied {
+            true => id.leader_id.term != applied_term,
+            false => id.leader_id.term > applied_term,
+        };
+        let entries = request.entries.iter().map(|entry| &entry.log_id);
+        let ids = request.prev_log_id.iter().chain(entries);
+        let is_second_leader = saved
+            .is_some_and(|it| it.committed && own_term == leader.term && it.leader_id != leader);
+        if (is_second_leader || ids.take_while(|id| id.index < applied).any(contradicts))
+            && !failpoint!(AcceptOtherHistory)
+        {
+            self.resolve(Conflict {
+                peer: leader.voted_for,
+                had_leader: false,
+                cause: Some(Cause::LostWrites),
+            });
+        }
+    }
+
     /// Counts the conflict, and stops this member if it must give way.
     pub(crate) fn resolve(&self, conflict: Conflict) {
         self.member_state.metrics.history_conflicts.add(1);
@@ -202,6 +235,10 @@ impl Cause {
             }
             Self::OtherIncarnation => {
                 "that member's cluster has a leader, and one of the two was emptied, restored or recovered without the other"
+            }
+            Self::LostWrites => {
+                "that member leads without writes that this one has applied, so a member that voted for it runs on an older \
+                 copy of its data"
             }
             Self::RestoredAlone => {
                 "it was restored as a cluster of one, and the others as a cluster that includes it"

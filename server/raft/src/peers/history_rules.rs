@@ -16,6 +16,8 @@ pub(super) enum Cause {
     OlderCopy,
     /// The other member's cluster has a leader and another incarnation.
     OtherIncarnation,
+    /// The leader of its own incarnation lacks entries that it has applied.
+    LostWrites,
     /// It was restored as a cluster of its own, and the others as a cluster that includes it.
     RestoredAlone,
     /// Its new cluster lists a member that already has another one.

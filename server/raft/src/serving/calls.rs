@@ -120,6 +120,7 @@ impl PeerServer {
     /// leader, so its answer does not wait until earlier entries are on disk.
     async fn append(&self, append: Append) -> Result<answer::What, (Reason, String)> {
         let request = translate::parse_append(append).map_err(unknown)?;
+        self.shared.histories.check_leader(&request);
         let (vote, prev) = (request.vote, request.prev_log_id);
         let is_heartbeat = request.entries.is_empty();
         // Noted before openraft sees it, because openraft may be waiting for the disk.

@@ -64,6 +64,7 @@ pub(super) async fn receive(
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
         let request = translate::parse_append(append).map_err(invalid)?;
+        server.shared.histories.check_leader(&request);
         if session.as_ref().is_none_or(|session| session.id != id) {
             while answering.try_join_next().is_some() {}
             let (requests, input) = mpsc::channel(WAITING_APPENDS);
