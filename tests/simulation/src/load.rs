@@ -7,7 +7,7 @@ use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmMember, AlarmRequest, CompactionRequest, PutRequest};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::Consensus;
-use keystead_state::{Reader, Reply};
+use keystead_state::{Reader, Refusal, Reply};
 
 use crate::world::World;
 
@@ -74,9 +74,20 @@ pub async fn write_leased(
         }
         other => {
             facts.note(|| format!("a write through m{at} fails: {other:?}"));
+            if other.is_err_and(|refusal| !leaves_outcome_open(&refusal)) {
+                facts.history.refused.push(number);
+            }
             false
         }
     }
+}
+
+/// The errors that etcd's clients do not take as proof that a write was not applied.
+fn leaves_outcome_open(refusal: &Refusal) -> bool {
+    matches!(
+        refusal,
+        Refusal::Timeout | Refusal::LeaderLost | Refusal::ConnectionLost | Refusal::Stopped
+    )
 }
 
 /// Reads with random pauses until the load stops.

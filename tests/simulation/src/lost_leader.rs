@@ -4,7 +4,7 @@
 //! | case | rule |
 //! |---|---|
 //! | one follower after the other cannot connect with the leader | the term stays |
-//! | the leader's process dies | another member leads the next term, sooner than the election timeout allows |
+//! | the leader's process dies | another member leads the next term, sooner than the election timeout allows, even if a follower has just restarted |
 //! | the leader's host falls silent | the term stays for most of the election timeout, then another member leads and serves the waiting reads |
 //! | a firewall rejects all connections of a leader that renews a lease | another member leads as soon, and the lease lasts |
 //! | the proxies in front of the peer ports restart one by one | the term stays |
@@ -42,7 +42,7 @@ impl Scenario<'_, '_> {
         let leader = self.leader()?;
         let (term, election_ms) = (self.term(), self.election_ms());
         // With slower links, the leader cannot connect again in the time that its followers allow.
-        if 30 * self.world.lock().plan.latency_ms > election_ms {
+        if !self.has_fast_links() {
             return Some(());
         }
         for at in self.others(leader).into_iter().chain([leader]) {
@@ -102,6 +102,11 @@ impl Scenario<'_, '_> {
     fn dead_process(&mut self) -> Option<()> {
         let leader = self.leader()?;
         let (term, others) = (self.term(), self.others(leader));
+        if self.has_fast_links() {
+            crash(self.world, self.sim, others[0], false, None);
+            self.wait(self.election_ms())?;
+            self.restart(others[0])?;
+        }
         crash(self.world, self.sim, leader, false, None);
         self.require_failover(leader, term)?;
         self.write_through(&others);
@@ -170,6 +175,11 @@ impl Scenario<'_, '_> {
     fn restart(&mut self, at: usize) -> Option<()> {
         self.world.lock().hosts[at].restart_at = Some(0);
         self.require("it starts", SERVICE_MS, |it| it.member(at).is_some())
+    }
+
+    /// Whether a member can connect to another one in a small part of the election timeout.
+    fn has_fast_links(&self) -> bool {
+        self.election_ms() >= 30 * self.world.lock().plan.latency_ms
     }
 
     fn term(&self) -> u64 {

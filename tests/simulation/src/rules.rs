@@ -14,6 +14,7 @@
 //! | a linearizable read sees all writes that were acknowledged before it | `load::read` |
 //! | every acknowledged write is in the history at its revision | [`Facts::check_acked`] |
 //! | each write is applied once | `Facts::check_once` |
+//! | a failed write is applied only if its error leaves the outcome open | [`Facts::check_acked`] |
 //! | no lease ends early, and none is renewed after its end | [`leases`](crate::leases) |
 //! | no member stops without a fault, and no task panics | `run::restart_halted`, `run::step` |
 //! | after all faults: one leader, writes through every member, equal stores | `run::has_recovered` |
@@ -43,6 +44,8 @@ pub struct History {
     rows: BTreeMap<i64, Bytes>,
     /// The revision of each write, by the write's number.
     writes: BTreeMap<u64, i64>,
+    /// The numbers of the writes whose errors say that they were not applied.
+    pub refused: Vec<u64>,
     /// The member that led each term.
     pub leaders: BTreeMap<u64, u64>,
     /// The last applied index and the membership after it.
@@ -325,7 +328,7 @@ impl Facts {
         }
     }
 
-    /// Checks that every acknowledged write is the one that was applied at its revision.
+    /// Checks that every acknowledged write is the one that was applied at its revision, and that no refused one was applied.
     pub fn check_acked(&mut self) {
         let mut wrong = Vec::new();
         for ack in &self.history.acked {
@@ -335,6 +338,13 @@ impl Facts {
                 wrong.push(format!(
                     "a write of {:?} was acknowledged at revision {}, which is a write of {:?}",
                     ack.key, ack.revision, row.key
+                ));
+            }
+        }
+        for number in &self.history.refused {
+            if let Some(revision) = self.history.writes.get(number) {
+                wrong.push(format!(
+                    "write {number} was refused, but applied at revision {revision}"
                 ));
             }
         }

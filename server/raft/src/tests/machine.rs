@@ -1,5 +1,7 @@
 //! The state machine without openraft's core: errors that stop the member, snapshots, and long entries.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use futures::stream;
 use keystead_mvcc::KeyValueRef;
@@ -10,7 +12,7 @@ use openraft::storage::RaftStateMachine as _;
 use prost::Message as _;
 
 use super::storage_suite::{alone, alone_with};
-use super::{dump, put};
+use super::{TIMEOUT, compact, dump, put};
 use crate::applying::machine::{Machine, last_flush};
 use crate::types::encoding;
 use crate::types::type_config::{Entry, LogId, Payload, Proposal};
@@ -126,6 +128,22 @@ async fn a_flush_stops_at_the_synced_end_of_the_log() {
     guard.flusher_thread.handle.flush().await.unwrap();
     let flushed = last_flush(&guard.flusher_thread.handle).unwrap().unwrap();
     assert_eq!(flushed.last, Some(LogId::new_term_index(1, 1)));
+}
+
+#[tokio::test]
+async fn a_compaction_that_was_applied_before_its_sync_does_not_wait_for_the_flush_interval() {
+    let (guard, _log, mut machine) = alone_with(2);
+    for (index, record) in (0..).zip([put("k", "1"), put("k", "2"), compact(3)]) {
+        let entry = entry(index, command(vec![record]));
+        apply(&mut machine, entry).await.unwrap();
+    }
+    let flusher = &guard.flusher_thread.handle;
+    // Returns after the flush that the compaction has asked for.
+    flusher.flush().await.unwrap();
+    guard.synced.store(3, Ordering::Relaxed);
+    let mut compacted = flusher.physically_compacted();
+    let done = compacted.wait_for(|revision| *revision == 3);
+    tokio::time::timeout(TIMEOUT, done).await.unwrap().unwrap();
 }
 
 #[tokio::test]

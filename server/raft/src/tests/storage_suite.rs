@@ -1,6 +1,7 @@
 //! openraft's own test suite for storages, run on this crate's log and state machine.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use keystead_state::Reader;
@@ -27,6 +28,8 @@ pub(super) struct Guard {
     pub(super) reader: Reader,
     pub(super) member_state: Arc<MemberState>,
     pub(super) flusher_thread: FlusherThread,
+    /// The position up to which the flusher takes the log for synced.
+    pub(super) synced: Arc<AtomicU64>,
     _data_dir: DataDir,
     _dir: TempDir,
 }
@@ -37,10 +40,10 @@ pub(super) fn alone() -> (Guard, LogStorage, Machine) {
     alone_with(u64::MAX)
 }
 
-/// A member without a ballast or an alarm, whose log is synced up to a fixed position.
+/// A member without a ballast or an alarm, whose log is synced up to a position that the test sets.
 struct Host {
     member_state: Arc<MemberState>,
-    synced: Position,
+    synced: Arc<AtomicU64>,
 }
 
 impl flusher::Host for Host {
@@ -49,7 +52,7 @@ impl flusher::Host for Host {
     }
 
     fn synced(&self) -> Position {
-        self.synced
+        self.synced.load(Ordering::Relaxed)
     }
 
     fn sends_snapshot(&self) -> bool {
@@ -95,13 +98,14 @@ pub(super) fn alone_with(synced: Position) -> (Guard, LogStorage, Machine) {
         parts.install_marker,
     )
     .unwrap();
+    let synced = Arc::new(AtomicU64::new(synced));
     let context = flusher::Context {
         store: parts.store.clone(),
         wal: parts.wal.clone(),
         ballast: Ballast::of(&config.data_dir),
         host: Arc::new(Host {
             member_state: member_state.clone(),
-            synced,
+            synced: synced.clone(),
         }),
         metrics: Arc::default(),
     };
@@ -131,6 +135,7 @@ pub(super) fn alone_with(synced: Position) -> (Guard, LogStorage, Machine) {
         reader: parts.reader,
         member_state,
         flusher_thread,
+        synced,
         _data_dir: parts.data_dir,
         _dir: dir,
     };
