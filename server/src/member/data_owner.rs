@@ -1,7 +1,7 @@
 //! Finds out at a start which member the data directory belongs to, and lets a removed member begin again in the start mode
 //! `auto`.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use keystead_bootstrap::{BootstrapError, ClusterState, check_restored};
 use keystead_storage::data_dir::{DataDir, DataDirError, Identity, Marker, set_aside};
@@ -39,18 +39,18 @@ where
     Ok(Some(identity))
 }
 
-/// Records a removal in the data directory, if the member joins again by itself.
-pub(super) struct Rejoin(Option<PathBuf>);
-
-impl Rejoin {
-    pub(super) fn of(config: &Config) -> Self {
-        Self((config.cluster_state == ClusterState::Auto).then(|| config.data_dir.clone()))
+/// Records that the member was removed. Members that a recovery has dropped could otherwise form their old cluster again
+/// while the recovered one is down.
+pub(super) fn record_removal(data_dir: &Path) {
+    // Without the marker, the next start learns of the removal again.
+    if let Err(error) = Marker::Removed.set(data_dir) {
+        tracing::warn!(%error, "could not record the removal of this member");
     }
+}
 
-    pub(super) fn at_next_start(&self) {
-        // Without the marker, the next start learns of the removal again.
-        if let Some(Err(error)) = self.0.as_deref().map(|dir| Marker::Removed.set(dir)) {
-            tracing::warn!(%error, "could not record the removal of this member");
-        }
-    }
+/// Whether the member has recorded its removal, and is not about to be recovered.
+pub(super) fn was_removed(config: &Config) -> Result<bool, DataDirError> {
+    let dir = &config.data_dir;
+    let is_forced = config.consensus.force_new_cluster && !Marker::Forced.is_set(dir)?;
+    Ok(Marker::Removed.is_set(dir)? && !is_forced)
 }

@@ -3,6 +3,7 @@
 //! file that knows all parts of the server.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::thread::{self, JoinHandle};
@@ -24,7 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use super::apply_observer::ApplyObserver;
-use super::data_owner::{Rejoin, stored_identity};
+use super::data_owner::{self, record_removal, stored_identity};
 use super::header::Headers;
 use super::local_member::LocalMember;
 use super::{lag, memory, open_files, peer_tls};
@@ -70,7 +71,7 @@ pub struct RunningMember {
     stop: watch::Sender<bool>,
     addresses: Vec<ListenAddress>,
     was_removed: watch::Receiver<bool>,
-    rejoin: Rejoin,
+    data_dir: PathBuf,
     probes: Probes,
     standby: Standby,
     /// The socket files of the peer port.
@@ -194,6 +195,9 @@ impl RunningMember {
             tls: peer_tls.as_ref(),
         };
         let stored = stored_identity::<StartError>(&config)?;
+        if stored.is_some() && data_owner::was_removed(&config)? {
+            return Err(StartError::Removed);
+        }
         let waiting = |reason: &str| probes.report_wait(reason);
         let bootstrap = identify(
             &config.bootstrap(),
@@ -203,7 +207,7 @@ impl RunningMember {
             &waiting,
         )?;
         config.consensus.permanent_peer_urls = permanent_peer_urls(&config.bootstrap())?;
-        let rejoin = Rejoin::of(&config);
+        let data_dir = config.data_dir.clone();
         let identity = bootstrap.identity;
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
         let lease_clock = Arc::new(RunningClock::new(BootClock));
@@ -288,7 +292,7 @@ impl RunningMember {
             let mut was_removed = was_removed.clone();
             tokio::select! {
                 Ok(_) = was_removed.wait_for(|removed| *removed) => {
-                    rejoin.at_next_start();
+                    record_removal(&data_dir);
                     Err(StartError::Removed)
                 }
                 prepared = prepare_cluster(&member) => prepared,
@@ -308,7 +312,7 @@ impl RunningMember {
             stop,
             addresses,
             was_removed,
-            rejoin,
+            data_dir,
             probes,
             standby,
             _peer_files,
@@ -336,7 +340,7 @@ impl RunningMember {
     /// the applied writes.
     pub fn shutdown(mut self) {
         if *self.was_removed.borrow() {
-            self.rejoin.at_next_start();
+            record_removal(&self.data_dir);
         }
         // Transfer the leadership while clients are still served, so that they hardly notice.
         self.runtime.block_on(self.consensus.hand_over());

@@ -3,6 +3,7 @@
 //! Raft takes two entries with the same term and index for the same entry. That holds only within one life of a cluster, its
 //! [`Incarnation`]. Members exchange theirs in each handshake and ping, and `history_rules.rs` decides what follows.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use keystead_proto::peer::{Claim, Relation};
 use keystead_state::Reader;
 use keystead_storage::data_dir::{Incarnation, Marker};
 use keystead_storage::halt::halt;
+use keystead_storage::position_after;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 
@@ -174,17 +176,19 @@ impl Histories {
             self.member_state.applied(),
             self.member_state.applied_term(),
         );
-        let contradicts = |id: &LogId| match id.index + 1 == applied {
-            true => id.leader_id.term != applied_term,
-            false => id.leader_id.term > applied_term,
+        // Terms never decrease within a log.
+        let contradicts = |id: &LogId| match position_after(id.index).cmp(&applied) {
+            Ordering::Less => id.leader_id.term > applied_term,
+            Ordering::Equal => id.leader_id.term != applied_term,
+            Ordering::Greater => id.leader_id.term < applied_term,
         };
         let entries = request.entries.iter().map(|entry| &entry.log_id);
-        let ids = request.prev_log_id.iter().chain(entries);
+        let mut ids = entries
+            .chain(&request.prev_log_id)
+            .chain(&request.leader_commit);
         let is_second_leader = saved
             .is_some_and(|it| it.committed && own_term == leader.term && it.leader_id != leader);
-        if (is_second_leader || ids.take_while(|id| id.index < applied).any(contradicts))
-            && !failpoint!(AcceptOtherHistory)
-        {
+        if (is_second_leader || ids.any(contradicts)) && !failpoint!(AcceptOtherHistory) {
             self.resolve(Conflict {
                 peer: leader.voted_for,
                 had_leader: false,

@@ -66,6 +66,7 @@ pub(crate) async fn force(
         Incarnation { origin, id }.write(dir)?;
     }
     Marker::Diverged.clear(dir)?;
+    Marker::Removed.clear(dir)?;
     Ok(Marker::Forced.set(dir)?)
 }
 
