@@ -8,10 +8,11 @@ use std::os::unix::fs::symlink;
 use std::path::{self, Path, PathBuf};
 use std::{fs, io};
 
+use keystead_bootstrap::{BootstrapError, check_restored};
 use keystead_mvcc::{FlushError, OpenError, Opened, Options, ReadError, Store};
 use keystead_raft as raft;
 use keystead_state::Limits;
-use keystead_storage::data_dir::{DataDir, DataDirError};
+use keystead_storage::data_dir::{DataDir, DataDirError, Marker};
 use keystead_tls::Revocations;
 
 pub use keystead_mvcc::{Defragmented, HashKv};
@@ -59,6 +60,9 @@ pub enum OfflineError {
     /// The member cannot be recovered.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
+    /// The data directory contradicts the member's configuration.
+    #[error(transparent)]
+    Bootstrap(#[from] BootstrapError),
     /// The certificates for other members cannot be used.
     #[error("TLS for members: {0}")]
     Tls(io::Error),
@@ -149,6 +153,10 @@ pub fn defragment(dir: &Path) -> Result<Defragmented, OfflineError> {
 pub fn prepare_recovery(config: &Config) -> Result<Recovery, OfflineError> {
     let dir = &config.data_dir;
     let identity = DataDir::identity(dir)?.ok_or_else(|| OfflineError::NoMember(dir.clone()))?;
+    // Opening the directory removes the marker, after which a start would accept it.
+    if Marker::Restored.is_set(dir)? {
+        check_restored(&config.bootstrap(), identity)?;
+    }
     let placed = raft::Config::at(dir, identity, Limits::default());
     Ok(Recovery::prepare(raft::Config {
         wal_dir: config.wal_dir.clone(),
