@@ -99,11 +99,11 @@ class Measurement:
             yield Figure("the same for keys that were written in a random order", listed["pages"]["p50_ms"], "ms")
         else:
             yield Figure(
-                f"store's file for {keys * LISTED_BYTES / 1e6:.0f} MB in values of 2.5 KB", file_bytes / 1e6, "MB"
+                f"database file for {keys * LISTED_BYTES / 1e6:.0f} MB in values of 2.5 KB", file_bytes / 1e6, "MB"
             )
             yield Figure("cold page of 500 such values, median", listed["pages"]["p50_ms"], "ms")
         for title, key in [("99th percentile", "p99_ms"), ("longest", "max_ms")]:
-            yield Figure(f"small read beside that list, {title}", without_errors(reads)[key], "ms")
+            yield Figure(f"small read during that list, {title}", without_errors(reads)[key], "ms")
 
     def calls(self, cluster: Cluster, *workload: str) -> tuple[float, int]:
         """Runs 100 clients. Returns the CPU of all members for a call, and the number of calls."""
