@@ -18,6 +18,7 @@ use keystead_proto::peer::{ReadIndex, answer, ask};
 use keystead_state::Refusal;
 use keystead_storage::{Position, position_after};
 use openraft::ReadPolicy;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::RaftError;
 use openraft::raft::linearizable_read::LinearizerOption;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -305,6 +306,8 @@ async fn confirm_by_votes(
         let first = first.load(Ordering::Relaxed) % others.len();
         others.rotate_left(first);
     }
+    // A new leader must not wait for the member that it has replaced.
+    others.sort_by_key(|voter| !has_responded(raft, *voter));
     let mut needed = vec![me];
     needed.extend(others);
     let all = needed.len();
@@ -323,6 +326,14 @@ async fn confirm_by_votes(
         }
     }
     Some(leader_vote.position)
+}
+
+/// Whether a member has responded to this leader in its term.
+fn has_responded(raft: &Raft, member: u64) -> bool {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let responses = metrics.heartbeat.as_ref();
+    matches!(responses.and_then(|all| all.get(&member)), Some(Some(_)))
 }
 
 async fn confirm_by_heartbeats(raft: Raft, patience: Duration) -> Option<Position> {
