@@ -276,6 +276,7 @@ impl Config {
             initial_cluster: self.initial_cluster.clone(),
             discovery: self.discovery.clone(),
             state: self.cluster_state,
+            was_removed: false,
             cluster_token: self.cluster_token.clone(),
         }
     }

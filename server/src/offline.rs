@@ -8,11 +8,10 @@ use std::os::unix::fs::symlink;
 use std::path::{self, Path, PathBuf};
 use std::{fs, io};
 
-use keystead_bootstrap::{BootstrapError, check_restored};
 use keystead_mvcc::{FlushError, OpenError, Opened, Options, ReadError, Store};
 use keystead_raft as raft;
 use keystead_state::Limits;
-use keystead_storage::data_dir::{DataDir, DataDirError, Marker};
+use keystead_storage::data_dir::{DataDir, DataDirError, Identity, Marker};
 use keystead_tls::Revocations;
 
 pub use keystead_mvcc::{Defragmented, HashKv};
@@ -60,9 +59,11 @@ pub enum OfflineError {
     /// The member cannot be recovered.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
-    /// The data directory contradicts the member's configuration.
-    #[error(transparent)]
-    Bootstrap(#[from] BootstrapError),
+    /// No member has started on the restored directory.
+    #[error(
+        "data directory {0} has only just been restored, so there is nothing to recover: start its members, or restore again"
+    )]
+    Restored(PathBuf),
     /// The certificates for other members cannot be used.
     #[error("TLS for members: {0}")]
     Tls(io::Error),
@@ -153,10 +154,11 @@ pub fn defragment(dir: &Path) -> Result<Defragmented, OfflineError> {
 pub fn prepare_recovery(config: &Config) -> Result<Recovery, OfflineError> {
     let dir = &config.data_dir;
     let identity = DataDir::identity(dir)?.ok_or_else(|| OfflineError::NoMember(dir.clone()))?;
-    // Opening the directory removes the marker, after which a start would accept it.
+    // Opening the directory would remove the marker, by which the first start knows to check the restored members.
     if Marker::Restored.is_set(dir)? {
-        check_restored(&config.bootstrap(), identity)?;
+        return Err(OfflineError::Restored(dir.clone()));
     }
+    drop(lock(dir, identity)?);
     let placed = raft::Config::at(dir, identity, Limits::default());
     Ok(Recovery::prepare(raft::Config {
         wal_dir: config.wal_dir.clone(),
@@ -174,10 +176,7 @@ fn with_store<T>(
 ) -> Result<T, OfflineError> {
     let identity = DataDir::identity(dir)?;
     let identity = identity.ok_or_else(|| OfflineError::NoMember(dir.to_owned()))?;
-    let data_dir = DataDir::open(dir, identity).map_err(|error| match error {
-        DataDirError::InUse(dir) => OfflineError::InUse(dir),
-        other => other.into(),
-    })?;
+    let data_dir = lock(dir, identity)?;
     let store = data_dir.store();
     let options = Options {
         // The member's quota is in its flags, so the size of the store stands in for it.
@@ -185,6 +184,13 @@ fn with_store<T>(
         ..Options::default()
     };
     work(Store::open(&store, &options)?)
+}
+
+fn lock(dir: &Path, identity: Identity) -> Result<DataDir, OfflineError> {
+    DataDir::open(dir, identity).map_err(|error| match error {
+        DataDirError::InUse(dir) => OfflineError::InUse(dir),
+        other => other.into(),
+    })
 }
 
 /// The size of all files below `path`. What cannot be read counts as empty: opening the store reports it.

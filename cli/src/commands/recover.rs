@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use keystead_server::{Config, offline};
+use keystead_server::Config;
+use keystead_server::offline::{self, OfflineError};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::serve::read_config_file;
@@ -16,7 +17,7 @@ pub struct Recover {
     /// The member's configuration file
     #[arg(long, value_name = "FILE", required_unless_present = "data_dir", conflicts_with_all = ["data_dir", "wal_dir"])]
     config_file: Option<String>,
-    /// The member's data directory. Without certificates from a configuration file, members with TLS count as down
+    /// The member's data directory. If the members use TLS, all others must be stopped
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
     /// The directory of the member's log, if it has a separate one
@@ -40,7 +41,7 @@ impl Recover {
             },
         };
         let recovery =
-            offline::prepare_recovery(&config).map_err(|error| failed(error.to_string()))?;
+            offline::prepare_recovery(&config).map_err(|error| failed(explain(&error)))?;
         report("The recovery keeps every write that this member has, and discards:");
         for (member, is_running) in &recovery.dropped {
             let (id, name, urls) = (member.id, &member.name, member.peer_urls.join(","));
@@ -65,5 +66,18 @@ impl Recover {
             "Recovered. Start this member as usual, then add new members with empty data directories.",
         );
         Ok(())
+    }
+}
+
+/// The error, with the next step where its own text has none or one for `serve`.
+fn explain(error: &OfflineError) -> String {
+    match error {
+        OfflineError::InUse(dir) => {
+            format!("the member in {} is running: stop it first", dir.display())
+        }
+        OfflineError::NoMember(_) => {
+            format!("{error}; if the member has a configuration file, pass that with --config-file")
+        }
+        _ => error.to_string(),
     }
 }

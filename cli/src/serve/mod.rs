@@ -72,6 +72,11 @@ pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitC
 /// # Errors
 /// Why that member would not start.
 pub fn read_config_file(path: &str) -> Result<Config, String> {
+    if std::path::Path::new(path).is_dir() {
+        return Err(format!(
+            "{path} is a directory: pass the configuration file in it, such as keystead.yaml"
+        ));
+    }
     let config = file::read(path).and_then(|given| config::build(&given, "keystead"));
     config.map_err(|(Refusal::Usage(sentence) | Refusal::Invalid(sentence))| redact(&sentence))
 }

@@ -15,7 +15,7 @@ use keystead_bootstrap::{
 };
 use keystead_raft::{self as raft, Consensus, PeerTls};
 use keystead_state::{Limits, Refusal};
-use keystead_storage::data_dir::DataDirError;
+use keystead_storage::data_dir::{DataDirError, has_set_aside};
 use keystead_tls::{Acceptor, Handshakes, Revocations};
 use keystead_traces::Export;
 use parking_lot::Mutex;
@@ -199,14 +199,12 @@ impl RunningMember {
             return Err(StartError::Removed);
         }
         let waiting = |reason: &str| probes.report_wait(reason);
-        let bootstrap = identify(
-            &config.bootstrap(),
-            stored,
-            peer_ports,
-            &interrupted,
-            &waiting,
-        )?;
-        config.consensus.permanent_peer_urls = permanent_peer_urls(&config.bootstrap())?;
+        let wanted = keystead_bootstrap::Config {
+            was_removed: has_set_aside(&config.data_dir)?,
+            ..config.bootstrap()
+        };
+        let bootstrap = identify(&wanted, stored, peer_ports, &interrupted, &waiting)?;
+        config.consensus.permanent_peer_urls = permanent_peer_urls(&wanted)?;
         let data_dir = config.data_dir.clone();
         let identity = bootstrap.identity;
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));

@@ -40,6 +40,9 @@ pub(crate) struct Configuration {
     pub(crate) peer_url: String,
     #[serde(rename = "advertise-client-urls")]
     pub(crate) client_url: String,
+    /// The last value of the key, which may be repeated.
+    #[serde(skip)]
+    initial_cluster: Option<String>,
     /// Absent means on.
     #[serde(rename = "enable-grpc-gateway")]
     pub(crate) gateway: Option<yaml_serde::Value>,
@@ -66,11 +69,21 @@ impl Configuration {
             true => files::read(&site)?.trim().to_owned(),
             false => ADMIN.to_owned(),
         };
+        let mut lines = text.lines().rev();
+        let initial_cluster = lines.find_map(|line| line.strip_prefix("initial-cluster:"));
         Ok(Configuration {
+            initial_cluster: initial_cluster.map(|it| it.replace(['"', '\''], "")),
             site,
             settings,
             ..read
         })
+    }
+
+    /// Whether a member with another name than `name` has taken over this member's peer URL.
+    pub(crate) fn has_lost_address(&self, name: &str) -> bool {
+        let entries = self.initial_cluster.iter().flat_map(|it| it.split(','));
+        let mut entries = entries.filter_map(|it| it.trim().split_once('='));
+        entries.any(|(other, url)| url == self.peer_url && other != name)
     }
 }
 

@@ -141,7 +141,10 @@ impl ClusterFolder {
                 continue;
             }
             let position = listed.iter().position(|it| match it.name.as_str() {
-                "" => it.peer_urls.contains(&configuration.peer_url),
+                "" => {
+                    it.peer_urls.contains(&configuration.peer_url)
+                        && !configuration.has_lost_address(&name_of(&path))
+                }
                 name => path.ends_with(name),
             });
             known.push(Known {

@@ -211,8 +211,7 @@ fn down(cluster: &Cluster) -> Option<Finding> {
             "{names} {verb} down, and a quorum needs {quorum} of the {} voting members.",
             voters.len()
         );
-        let advice = "If most members have lost their data, restore a backup, or start one that has its data with \
-                      --force-new-cluster.";
+        let advice = "If most members have lost their data, restore a backup, or run `keystead recover` on one that has its data.";
         return Some(Finding::new(Bad, sentence).advise(advice));
     }
     let effect = match (cluster.status.answer.leader, working - quorum) {

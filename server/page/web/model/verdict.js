@@ -211,7 +211,7 @@ function* availability({ members, status }) {
       tone: "bad",
       sentence: `${areDown}, and a quorum needs ${quorum} of the ${voters.length} voting members.`,
       advice:
-        "If most members have lost their data, restore a backup, or start one that has its data with --force-new-cluster.",
+        "If most members have lost their data, restore a backup, or run `keystead recover` on one that has its data.",
     };
   } else if (down.length > 0) {
     const effect = working.length > quorum ? "; the cluster still works" : "; one more failure would stop the cluster";

@@ -46,6 +46,10 @@ pub(super) fn cause_to_stop(mine: Claim, theirs: Claim) -> Option<Cause> {
     if mine.relation() == Relation::Removed || theirs.relation() == Relation::Removed {
         return None;
     }
+    // Such a claim may have been overtaken by the log, in which that member has published its URLs since.
+    if incarnation(theirs).is_provisional() {
+        return None;
+    }
     if mine.id != 0 && mine.id == theirs.id {
         return (mine.relation() == Relation::Stranger).then_some(Cause::OlderCopy);
     }

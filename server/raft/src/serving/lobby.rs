@@ -9,7 +9,7 @@ use std::sync::Arc;
 use keystead_proto::peer::{Hello, Line, Relation, Roster, Welcome};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::listener::{HANDSHAKE_TIMEOUT, PeerListener, Port};
 use crate::config::PeerTls;
@@ -30,15 +30,7 @@ pub(crate) struct Lobby {
 struct Responder {
     cluster_id: u64,
     tls: Option<PeerTls>,
-    former_cluster: Mutex<Option<Call>>,
-}
-
-/// A connection from a cluster in which this member has run before.
-#[derive(Clone, Copy)]
-pub(crate) struct Call {
-    /// The id that this member had there.
-    pub(crate) former_id: u64,
-    pub(crate) at: Instant,
+    former_id: Mutex<Option<u64>>,
 }
 
 impl Lobby {
@@ -51,7 +43,7 @@ impl Lobby {
         let responder = Arc::new(Responder {
             cluster_id,
             tls: tls.cloned(),
-            former_cluster: Mutex::default(),
+            former_id: Mutex::default(),
         });
         let mut ports = JoinSet::new();
         for listener in listeners {
@@ -61,9 +53,9 @@ impl Lobby {
         Ok(Self { ports, responder })
     }
 
-    /// The last connection from a cluster in which this member has run before.
-    pub(crate) fn former_cluster(&self) -> Option<Call> {
-        *self.responder.former_cluster.lock()
+    /// The id under which a cluster in which this member has run before has dialled it.
+    pub(crate) fn former_id(&self) -> Option<u64> {
+        *self.responder.former_id.lock()
     }
 
     /// Returns when the ports are free for consensus. Callers wait in the sockets' backlogs meanwhile.
@@ -100,8 +92,7 @@ impl Responder {
             .claim
             .is_some_and(|it| it.relation() == Relation::Started)
         {
-            let (former_id, at) = (hello.to, Instant::now());
-            *self.former_cluster.lock() = Some(Call { former_id, at });
+            *self.former_id.lock() = Some(hello.to);
         }
         let response = match hello.line() {
             Line::Inquiry => Welcome {

@@ -27,6 +27,9 @@ const QUIET_PERIOD: Duration = Duration::from_millis(1500);
 /// What a bootstrap in another start mode can afford to wait for a cluster that has a leader.
 const SHORT_QUIET_PERIOD: Duration = Duration::from_millis(600);
 
+const UNLISTED_CLUSTER: &str = "this member has belonged to a cluster that no member in --initial-cluster has. To join it, \
+    list one of its running members. To begin a new cluster, stop its members, empty this data directory and restart";
+
 /// A member without data.
 pub struct Newcomer<'a> {
     /// The id of the cluster that the initial members would bootstrap.
@@ -35,6 +38,8 @@ pub struct Newcomer<'a> {
     pub initial_members: &'a [Member],
     /// The member's sorted peer URLs. It need not be an initial member.
     pub peer_urls: &'a [String],
+    /// Whether it keeps the data of a cluster from which it was removed.
+    pub was_removed: bool,
     /// Its peer ports.
     pub listeners: &'a [PeerListener],
     /// Its certificates for other members.
@@ -75,18 +80,12 @@ impl Newcomer<'_> {
             // The leader need not be an initial member.
             let members = rosters.iter().flatten().flat_map(|it| &it.members);
             learned = members.flat_map(|it| it.peer_urls.clone()).collect();
-            let quiet_for = lobby
-                .former_cluster()
-                .map_or(opened, |call| call.at)
-                .elapsed();
             match self.decide(&Vec::from_iter(urls.into_iter().zip(rosters))) {
-                Ok(Start::Bootstrap(_)) if quiet_for < QUIET_PERIOD => {
-                    waiting(match lobby.former_cluster() {
-                        Some(_) => {
-                            "a member that is not in --initial-cluster still has the cluster's data, but no quorum"
-                        }
-                        None => "listening for members of an existing cluster",
-                    })
+                Ok(Start::Bootstrap(_)) if self.was_removed || lobby.former_id().is_some() => {
+                    waiting(UNLISTED_CLUSTER)
+                }
+                Ok(Start::Bootstrap(_)) if opened.elapsed() < QUIET_PERIOD => {
+                    waiting("listening for members of an existing cluster");
                 }
                 Ok(start) => {
                     lobby.close().await;
@@ -105,9 +104,9 @@ impl Newcomer<'_> {
     pub async fn former_id(&self) -> io::Result<Option<u64>> {
         let lobby = Lobby::open(self.listeners, self.tls, self.cluster_id).await?;
         sleep(SHORT_QUIET_PERIOD).await;
-        let call = lobby.former_cluster();
+        let former_id = lobby.former_id();
         lobby.close().await;
-        Ok(call.map(|it| it.former_id))
+        Ok(former_id)
     }
 
     /// Decides from the response at each peer URL. The error is the reason to wait.
@@ -221,6 +220,7 @@ mod tests {
             cluster_id: CLUSTER,
             initial_members: &members(&[]),
             peer_urls: &[url(me)],
+            was_removed: false,
             listeners: &[],
             tls: None,
         };

@@ -2,6 +2,8 @@
 //!
 //! It first asks the other members, and refuses if the cluster still has a leader or one of them has more of the log.
 
+use std::net::{TcpStream, ToSocketAddrs as _};
+
 use keystead_proto::etcdserverpb::Member;
 use keystead_storage::blocking::drive;
 use keystead_storage::data_dir::Marker;
@@ -37,6 +39,12 @@ pub enum RecoveryError {
          cannot start"
     )]
     HasQuorum(String),
+    /// The member at this peer URL runs with TLS, and there is no certificate with which to ask it.
+    #[error(
+        "the member at {0} is running, and its state cannot be checked without certificates: use --config-file, or stop \
+         that member"
+    )]
+    Unchecked(String),
     /// The member at this peer URL has a newer log.
     #[error("the member at {0} has newer writes than this one: stop it, and recover it instead")]
     Behind(String),
@@ -61,6 +69,10 @@ impl Recovery {
         }
         let last = parts.wal.last().or_else(|| parts.wal.purged());
         let last = last.map_or((0, 0), |it| (it.term, it.index));
+        let mut urls = others.iter().flat_map(|it| &it.peer_urls);
+        if let Some(url) = urls.find(|url| config.tls.is_none() && listens_with_tls(url)) {
+            return Err(RecoveryError::Unchecked(url.clone()));
+        }
         let running = running_members(&config, &others)?;
         if let Some((url, _)) = running.iter().find(|(_, it)| it.has_leader) {
             return Err(RecoveryError::HasQuorum(url.clone()));
@@ -96,6 +108,13 @@ impl Recovery {
         let forced = drive(force(&self.config, wal, recovered, applied_state.as_ref()));
         Ok(forced.map_err(StartError::from)?)
     }
+}
+
+fn listens_with_tls(url: &str) -> bool {
+    let authority = url.strip_prefix("https://");
+    let addresses = authority.and_then(|it| it.to_socket_addrs().ok());
+    addresses
+        .is_some_and(|mut all| all.any(|it| TcpStream::connect_timeout(&it, DIAL_TIMEOUT).is_ok()))
 }
 
 /// The peer URLs at which a member of this cluster responds, with the responses.
