@@ -1,4 +1,4 @@
-//! The client, the main type of this crate. Its methods are in the folders beside this file, one file for each
+//! The client, the main type of this crate. Its methods are in the directories alongside this file, one file for each
 //! operation.
 
 use std::sync::Arc;

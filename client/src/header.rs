@@ -1,4 +1,4 @@
-//! The header of every response: which member answered, and at which revision.
+//! The header of every response: which member responded, and at which revision.
 
 use keystead_proto::etcdserverpb::ResponseHeader;
 
@@ -7,7 +7,7 @@ use keystead_proto::etcdserverpb::ResponseHeader;
 pub struct Header {
     /// The id of the cluster.
     pub cluster_id: u64,
-    /// The id of the member that answered.
+    /// The id of the member that responded.
     pub member_id: u64,
     /// The store's revision at the time of the response. In the results inside a transaction this is the only field
     /// that is set.

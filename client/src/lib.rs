@@ -81,7 +81,7 @@
 //!
 //! # Sessions
 //!
-//! A session is a lease that the client keeps alive. Keys attached to it are deleted when the process ends.
+//! A session is a lease that the client keeps alive. Keys attached to it are deleted when the process exits.
 //!
 //! ```
 //! # use keystead_client::*;
@@ -95,7 +95,7 @@
 //! let session = client.session(Duration::from_secs(10)).await?;
 //! session.put_ephemeral("workers/7", "here").await?;
 //! assert_eq!(session.state(), SessionState::Active);
-//! // `session.lost().await` returns the reason of a loss before the server ends the lease.
+//! // `session.lost().await` returns the reason of a loss before the server expires the lease.
 //! session.close().await?;
 //! assert_eq!(client.get("workers/7").await?, None);
 //! # Ok(())
@@ -213,9 +213,9 @@
 //! For metrics, [`Telemetry`] receives every call, attempt and connection, and the state changes of watches and
 //! sessions. For logs, the client uses the crate `tracing`. Each call runs in a span `call` at level debug with the
 //! field `rpc`, such as `/etcdserverpb.KV/Put`. Events of connections, streams and sessions have the field `endpoint`
-//! or `error`. Their level is debug, or info when an endpoint is ejected. It is warn when a server does not answer a
-//! ping, a cluster was restored, a cache stopped, an endpoint left the service registry without being withdrawn, or TLS
-//! files cannot be used.
+//! or `error`. Their level is debug, or info when an endpoint is ejected. It is warn when a server does not respond to
+//! a ping, a cluster was restored, a cache stopped, an endpoint left the service registry without being withdrawn, or
+//! TLS files cannot be used.
 //!
 //! # Memory
 //!

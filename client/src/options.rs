@@ -56,8 +56,8 @@ pub struct ConnectOptions {
     /// Whether calls wait, until their deadline, for a server that does not run yet. Otherwise they fail at once if all
     /// endpoints refuse the first connection. After that, the client always waits for servers to return.
     pub wait_for_server: bool,
-    /// The name of this program, which its locks, registrations and jobs show to other clients. By default it is the
-    /// name of the executable file.
+    /// The name of this application, which its locks, registrations and jobs show to other clients. By default it is
+    /// the name of the executable file.
     pub program: String,
     /// Receives telemetry events.
     pub telemetry: Option<TelemetrySink>,
@@ -99,7 +99,7 @@ impl ConnectOptions {
         }
     }
 
-    /// The default options with the endpoints and certificates of a profile: a folder that `keystead init` or
+    /// The default options with the endpoints and certificates of a profile: a directory that `keystead init` or
     /// `keystead cert user` wrote. The endpoints and a password are read now, and the certificates for every new
     /// connection.
     ///
@@ -111,7 +111,7 @@ impl ConnectOptions {
     /// ```
     ///
     /// # Errors
-    /// `InvalidArgument`: the folder cannot be read, or lacks a file.
+    /// `InvalidArgument`: the directory cannot be read, or lacks a file.
     pub fn from_profile(folder: impl AsRef<Path>) -> Result<ConnectOptions> {
         let profile = Profile::read(folder.as_ref())?;
         let identity = profile.identity;
@@ -129,10 +129,11 @@ impl ConnectOptions {
     }
 
     /// The default options with the settings of environment variables. `KEYSTEAD_PROFILE` names
-    /// [a profile](ConnectOptions::from_profile), and etcdctl's variables replace its parts. `ETCDCTL_ENDPOINTS` holds
-    /// endpoints separated by commas; the default is `http://127.0.0.1:2379`. `ETCDCTL_CACERT`, `ETCDCTL_CERT` and
-    /// `ETCDCTL_KEY` are TLS files. `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true` disables the verification of server
-    /// certificates. `ETCDCTL_USER` is the user, or `user:password` when `ETCDCTL_PASSWORD` is not set.
+    /// [a profile](ConnectOptions::from_profile), and etcdctl's environment variables replace its parts.
+    /// `ETCDCTL_ENDPOINTS` holds endpoints separated by commas; the default is `http://127.0.0.1:2379`.
+    /// `ETCDCTL_CACERT`, `ETCDCTL_CERT` and `ETCDCTL_KEY` are TLS files. `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true`
+    /// disables the verification of server certificates. `ETCDCTL_USER` is the user, or `user:password` when
+    /// `ETCDCTL_PASSWORD` is not set.
     /// `ETCDCTL_PASSWORD_FILE` is a file with the password, and takes precedence.
     ///
     /// If the profile or that file cannot be used, the options have no endpoints, and creating a client fails with the reason.
@@ -186,7 +187,7 @@ impl ConnectOptions {
     }
 }
 
-/// The name of the executable file, as the caller of the program wrote it.
+/// The name of the executable file, as the caller of the application wrote it.
 fn program() -> String {
     let path = std::env::args_os().next().map(PathBuf::from);
     let name = path.as_deref().and_then(Path::file_name);

@@ -1,4 +1,4 @@
-//! Profiles: folders with the endpoints of a cluster and the certificate of one user. `keystead init` and
+//! Profiles: directories with the endpoints of a cluster and the certificate of one user. `keystead init` and
 //! `keystead cert user` write them, and only this file reads them.
 
 use std::fmt::Display;
@@ -13,7 +13,7 @@ use crate::text_file;
 pub const VARIABLE: &str = "KEYSTEAD_PROFILE";
 /// The file with the endpoints, one on each line. `#` begins a comment.
 pub const ENDPOINTS: &str = "endpoints";
-/// The file with the authorities of the members' certificates.
+/// The file with the certificate authorities of the members' certificates.
 pub const AUTHORITY: &str = "ca.crt";
 /// The file with the user's certificate.
 pub const CERTIFICATE: &str = "client.crt";
@@ -24,7 +24,8 @@ pub const USER: &str = "user";
 /// The file with that password.
 pub const PASSWORD: &str = "password";
 
-/// The contents of a profile. Its paths are absolute, because a program may change its directory before it reconnects.
+/// The contents of a profile. Its paths are absolute, because an application may change its directory before it
+/// reconnects.
 pub(crate) struct Profile {
     pub(crate) endpoints: Vec<String>,
     pub(crate) authority: Option<PathBuf>,
@@ -45,7 +46,7 @@ impl Profile {
         let folder = path::absolute(folder).map_err(|error| unusable(&error))?;
         let text = text_file::read(&folder.join(ENDPOINTS)).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => unusable(&format!(
-                "it is not a folder with a file `{ENDPOINTS}`, such as the folder `admin` of `keystead init`"
+                "it is not a directory with a file `{ENDPOINTS}`, such as the directory `admin` of `keystead init`"
             )),
             _ => unusable(&format!("{ENDPOINTS}: {error}")),
         })?;
@@ -121,7 +122,7 @@ mod tests {
     #[test]
     fn an_incomplete_profile_is_refused_with_what_it_lacks() {
         let refusal = |files: &[(&str, &[u8])]| read(files).expect_err("incomplete").message;
-        assert!(refusal(&[]).contains("not a folder with a file `endpoints`"));
+        assert!(refusal(&[]).contains("not a directory with a file `endpoints`"));
         assert!(refusal(&[(ENDPOINTS, b"# none")]).contains("names none"));
         assert!(refusal(&[(ENDPOINTS, b"a:1"), (CERTIFICATE, b"")]).contains("lacks client.key"));
         assert!(refusal(&[(ENDPOINTS, b"a:1"), (PASSWORD, b"x")]).contains("lacks user"));

@@ -1,4 +1,4 @@
-//! Reads arguments: bytes, texts, key ranges and option structs. Every pointer that a program passes is read here.
+//! Reads arguments: bytes, texts, key ranges and option structs. Every pointer that an application passes is read here.
 
 use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
@@ -186,7 +186,7 @@ impl ks_keys {
     }
 }
 
-/// Reads an enum that a program writes as a number, because any number may arrive.
+/// Reads an enum that an application writes as a number, because any number may arrive.
 macro_rules! numbered {
     ($name:ident: $($value:ident)+) => {
         impl $name {
@@ -202,7 +202,7 @@ macro_rules! numbered {
 }
 pub(crate) use numbered;
 
-/// A `bool` that a program writes. Any bits are valid.
+/// A `bool` that an application writes. Any bits are valid.
 #[repr(transparent)]
 #[derive(Clone, Copy)]
 pub struct flag(u8);
@@ -222,7 +222,7 @@ pub(crate) unsafe trait Options: Copy {
     const NAME: &'static str;
 }
 
-/// Copies options. Fields that the program does not know are zero, as are all for NULL.
+/// Copies options. Fields that the application does not know are zero, as are all for NULL.
 ///
 /// # Safety
 /// `given` is NULL or points to as many bytes as its first field says.
@@ -314,7 +314,7 @@ pub(crate) unsafe fn texts(texts: *const *const c_char, len: usize) -> Result<Ve
     texts.collect()
 }
 
-/// An array of a program.
+/// An array of an application.
 ///
 /// # Safety
 /// `items` points to `len` items, which stay unchanged for as long as the slice is used.

@@ -141,13 +141,13 @@ answers!(
 
 // From here on, bindings/generate writes the code.
 
-/// Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
+/// Enables authentication. There must be a user `root` with the role `root`. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_auth_enable(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.enable_auth()))
 }
 
-/// Turns authentication off. Result: a `ks_header`.
+/// Disables authentication. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_auth_disable(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.disable_auth()))
@@ -212,7 +212,7 @@ pub unsafe extern "C" fn ks_user_change_password(
     })
 }
 
-/// Gives a role to a user. Result: a `ks_header`.
+/// Grants a role to a user. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_grant_role(
     client: *mut ks_client,
@@ -225,7 +225,7 @@ pub unsafe extern "C" fn ks_user_grant_role(
     })
 }
 
-/// Takes a role from a user. Result: a `ks_header`.
+/// Revokes a role from a user. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_user_revoke_role(
     client: *mut ks_client,
@@ -271,7 +271,7 @@ pub extern "C" fn ks_role_list(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.roles()))
 }
 
-/// Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
+/// Grants a role access to keys; `access` is a `ks_access`. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_role_grant(
     client: *mut ks_client,
@@ -291,7 +291,7 @@ pub unsafe extern "C" fn ks_role_grant(
     })
 }
 
-/// Takes the permission for exactly these keys from a role. Result: a `ks_header`.
+/// Revokes the permission for exactly these keys from a role. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_role_revoke(
     client: *mut ks_client,

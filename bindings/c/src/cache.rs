@@ -96,7 +96,7 @@ pub unsafe extern "C" fn ks_cache_range(
     }
 }
 
-/// How far the cache is behind the server. Sends nothing.
+/// How far the cache is behind the server. Sends no request.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_cache_lag(
     cache: *mut ks_cache,
@@ -116,7 +116,7 @@ pub extern "C" fn ks_cache_close(cache: *mut ks_cache) -> bool {
     handles::with(cache, |cache| cache.close()).is_ok()
 }
 
-/// The changes of a cache. Freeing it ends that.
+/// The changes of a cache. Freeing it stops it.
 pub struct ks_subscription(());
 handle!(ks_subscription => facade::CacheSubscription, "subscription", |subscription| subscription.cancel());
 
@@ -146,7 +146,7 @@ pub enum ks_cache_notice_kind {
     Changes = 1,
 }
 
-/// What a cache tells.
+/// What a cache reports.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_cache_notice {
@@ -227,7 +227,7 @@ impl Answer for facade::Reservation<CacheNotice> {
 
 use keystead_facade::arguments::{batch_size, natural};
 
-/// Waits until the cache has every write that ended before this call. Result: an `int64_t` with its revision.
+/// Waits until the cache has every write that completed before this call. Result: an `int64_t` with its revision.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cache_sync(cache: *mut ks_cache) -> *mut ks_call {
     prepare(|| Ok(handles::get(cache)?.sync()))

@@ -132,7 +132,7 @@ fn settle<T: Answer>(result: Result<T>) -> Settle {
     Box::new(|| result.and_then(Answer::answer))
 }
 
-/// Makes the handle of a call. A wrong argument makes a call that fails, so that a program looks for errors in one place.
+/// Makes the handle of a call. A wrong argument makes a call that fails, so that an application looks for errors in one place.
 pub(crate) fn prepare<T: Answer>(call: impl FnOnce() -> Result<facade::Call<T>>) -> *mut ks_call {
     add(caught(call).unwrap_or_else(facade::Call::failed), None)
 }
@@ -172,7 +172,7 @@ fn take(call: *mut ks_call) -> Result<(Call, Box<dyn Prepared>)> {
 
 /// Runs a call and waits for its result, for `timeout_ms` at most; less than 0 means without a limit.
 ///
-/// Returns the result that the call's function names, which the program must free. After a failure it returns NULL and sets `error`.
+/// Returns the result that the call's function names, which the application must free. After a failure it returns NULL and sets `error`.
 ///
 /// After a timeout a write may have been applied; the error says so. `ks_cancel` on another thread ends the wait early.
 #[unsafe(no_mangle)]
@@ -268,7 +268,7 @@ fn run(
 
 /// Cancels a call and ends its handle. A write may have been applied already, or may still be applied.
 ///
-/// Returns true if the program will get no result: its callback never runs, its queue gets nothing. Returns false if the result was delivered
+/// Returns true if the application will get no result: its callback never runs, its queue gets nothing. Returns false if the result was delivered
 /// before; if the callback is running on another thread, waits until it has returned. So after `ks_cancel` a callback never uses its `user`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cancel(call: *mut ks_call) -> bool {

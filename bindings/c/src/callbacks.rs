@@ -11,7 +11,7 @@ use crate::backlog;
 use crate::delivery::Settle;
 use crate::error::{ks_error, tell};
 
-/// Receives the result of a call, or its error; the other one is NULL. The program must free what it gets.
+/// Receives the result of a call, or its error; the other one is NULL. The application must free what it gets.
 pub type ks_callback =
     Option<unsafe extern "C" fn(user: *mut c_void, result: *mut c_void, error: *mut ks_error)>;
 
@@ -58,7 +58,7 @@ impl Thread {
     }
 }
 
-/// The callback thread. It starts with the first callback and runs until the process ends.
+/// The callback thread. It starts with the first callback and runs until the process exits.
 pub(crate) fn thread() -> Result<Thread> {
     THREAD.with(|thread| {
         if let Some(known) = thread.get() {

@@ -10,7 +10,7 @@ use keystead_facade::{Check, CheckOptions, CheckRunner, Error, Op, Result, runti
 use crate::arguments::{Options, flag, optional_text, options, path, time};
 use crate::exit::{self, Permit};
 
-/// Checks the program's health. Returns NULL if it is healthy, and otherwise the reason, which must stay valid until the function's next
+/// Checks the application's health. Returns NULL if it is healthy, and otherwise the reason, which must stay valid until the function's next
 /// call or the `release` of its check.
 pub type ks_check_function = Option<unsafe extern "C" fn(user: *mut c_void) -> *const c_char>;
 
@@ -41,7 +41,7 @@ pub struct ks_check {
     pub failure_threshold: i64,
     /// After this many passed runs in a row it returns. By default 1.
     pub success_threshold: i64,
-    /// For a URL with TLS: a PEM file with the authorities for the server's certificate. By default those of the system.
+    /// For a URL with TLS: a PEM file with the certificate authorities for the server's certificate. By default those of the system.
     pub ca: *const c_char,
     /// A PEM file with the client's certificate, with `key`.
     pub cert: *const c_char,

@@ -29,7 +29,7 @@ pub struct ks_connect_options {
     pub user: *const c_char,
     /// The user's password.
     pub password: *const c_char,
-    /// A PEM file with the authorities for the server's certificate. By default those of the system.
+    /// A PEM file with the certificate authorities for the server's certificate. By default those of the system.
     pub ca: *const c_char,
     /// A PEM file with the client's certificate, with `key`.
     pub cert: *const c_char,
@@ -55,7 +55,7 @@ pub struct ks_connect_options {
     pub nameservers_len: usize,
     /// Connects with the first call instead of at once.
     pub lazy: flag,
-    /// A folder with endpoints and certificates, for what is not given here. With it, no variable is read.
+    /// A directory with endpoints and certificates, for what is not given here. With it, no variable is read.
     pub profile: *const c_char,
 }
 

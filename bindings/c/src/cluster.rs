@@ -118,7 +118,7 @@ pub extern "C" fn ks_member_remove(client: *mut ks_client, id: u64) -> *mut ks_c
     prepare(|| Ok(handles::get(client)?.remove_member(id)))
 }
 
-/// Gives a learner a vote. Result: a `ks_members`.
+/// Promotes a learner to a voting member. Result: a `ks_members`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_member_promote(client: *mut ks_client, id: u64) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.promote_member(id)))

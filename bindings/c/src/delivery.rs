@@ -1,4 +1,4 @@
-//! Decides whether the result of a running call still reaches the program, or `ks_cancel` comes first.
+//! Decides whether the result of a running call still reaches the application, or `ks_cancel` comes first.
 
 use std::ffi::c_void;
 use std::mem::replace;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use keystead_facade::mutex::{Condvar, Mutex};
 use keystead_facade::{Op, Result};
 
-/// Converts a result for C. This runs where the result is delivered, because the program must free what it makes.
+/// Converts a result for C. This runs where the result is delivered, because the application must free what it makes.
 pub(crate) type Settle = Box<dyn FnOnce() -> Result<*mut c_void> + Send>;
 
 /// The delivery of one result. Clones belong to the same call.
@@ -42,7 +42,7 @@ impl Delivery {
         }
     }
 
-    /// Stores the result of a finished call until the program receives it. Drops it if the call was cancelled.
+    /// Stores the result of a finished call until the application receives it. Drops it if the call was cancelled.
     pub(crate) fn settled(&self, settle: Settle) {
         let mut stage = self.0.0.lock();
         if !matches!(*stage, Stage::Ended) {
@@ -71,7 +71,7 @@ impl Delivery {
         Some(delivered)
     }
 
-    /// Cancels the call. Returns whether the program will get no result. If a callback is running on another thread, waits for its end.
+    /// Cancels the call. Returns whether the application will get no result. If a callback is running on another thread, waits for its end.
     pub(crate) fn cancel(&self) -> bool {
         let (stage, changed) = &*self.0;
         let mut now = stage.lock();

@@ -35,11 +35,11 @@ pub unsafe extern "C" fn ks_campaign(
     }
 }
 
-/// Observes who leads. Freeing it ends that.
+/// Observes who leads. Freeing it stops it.
 pub struct ks_observer(());
 handle!(ks_observer => facade::LeaderObserver, "observer");
 
-/// Observes an election. Sends nothing. NULL, with an error, if an argument is wrong.
+/// Observes an election. Sends no request. NULL, with an error, if an argument is wrong.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_observe(
     client: *mut ks_client,

@@ -1,4 +1,4 @@
-//! Errors, and how a function reports them to the program.
+//! Errors, and how a function reports them to the application.
 
 use std::ffi::c_char;
 
@@ -23,7 +23,7 @@ pub struct ks_error {
     pub code: i32,
     /// What happened, with the endpoint and the outcome.
     pub message: *const c_char,
-    /// The endpoint that answered. Empty if none was reached.
+    /// The endpoint that responded. Empty if none was reached.
     pub endpoint: *const c_char,
     /// Only for `KS_ERROR_KIND_COMPARE_FAILED`: the key as it is now. NULL if it does not exist.
     pub current: *const ks_kv,
@@ -125,7 +125,7 @@ impl ks_error {
     }
 }
 
-/// Tells the program of an error, unless it already knows an earlier one.
+/// Notifies the application of an error, unless it already knows an earlier one.
 ///
 /// # Safety
 /// `to` is NULL or may be read and written to.

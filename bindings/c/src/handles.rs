@@ -1,4 +1,4 @@
-//! The objects that a program holds: clients, sessions, locks, calls. A handle is not an address but the key of a table, so a handle that was
+//! The objects that an application holds: clients, sessions, locks, calls. A handle is not an address but the key of a table, so a handle that was
 //! freed, or is of another kind, is an error and not a crash.
 
 use std::any::Any;
@@ -20,7 +20,7 @@ pub(crate) trait Handle {
     fn end(_object: &Self::Object) {}
 }
 
-/// Says what a handle stands for, and what ends with it. The struct is written out beside it, because the header is made from the source text.
+/// Says what a handle stands for, and what ends with it. The struct is written out alongside it, because the header is made from the source text.
 macro_rules! handle {
     ($handle:ident => $object:ty, $name:literal $(, $end:expr)?) => {
         impl $crate::handles::Handle for $handle {

@@ -13,7 +13,7 @@ use crate::memory::Arena;
 use crate::records::{Record, answers, answers_with_handle, ks_process, records, unix_time};
 use crate::session::{ks_state, state_of};
 
-/// A run of a job, which this process has to itself. If it is freed before `ks_job_finish`, or the process ends, the job counts as died.
+/// A run of a job, which this process has to itself. If it is freed before `ks_job_finish`, or the process exits, the job counts as died.
 pub struct ks_job_run(());
 handle!(ks_job_run => facade::JobRun, "run of a job", facade::JobRun::close);
 answers_with_handle!(facade::JobRun => ks_job_run);
@@ -241,7 +241,7 @@ pub struct ks_tick {
     pub offset_ms: i64,
     /// When the scheduler fired, in milliseconds since 1970, for work that has waited in a queue since then. By default now.
     pub fired_ms: i64,
-    /// The tick itself, in milliseconds since 1970, for a scheduler that tells when a run was due. It is cut to whole seconds. Not together
+    /// The tick itself, in milliseconds since 1970, for a scheduler that reports when a run was due. It is cut to whole seconds. Not together
     /// with the other fields.
     pub scheduled_ms: i64,
 }
@@ -283,7 +283,7 @@ pub unsafe extern "C" fn ks_job_start_tick(
     })
 }
 
-/// Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+/// Whether this process still has the run to itself, according to the local clock. Sends no request.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_job_run_state(run: *mut ks_job_run) -> ks_state {
     state_of(handles::with(run, |run| run.state())).into()

@@ -53,7 +53,7 @@ pub struct ks_range_options {
     pub sort: i32,
     /// The highest first.
     pub descending: flag,
-    /// Any member answers with what it knows, which may be old.
+    /// Any member responds with what it knows, which may be old.
     pub serializable: flag,
     /// The result has no values.
     pub keys_only: flag,
@@ -117,7 +117,7 @@ pub struct ks_scan_options {
     pub page: i64,
     /// The result has no values.
     pub keys_only: flag,
-    /// Any member answers with what it knows, which may be old.
+    /// Any member responds with what it knows, which may be old.
     pub serializable: flag,
 }
 
@@ -130,7 +130,7 @@ unsafe impl Options for ks_scan_options {
 pub struct ks_scanner(());
 handle!(ks_scanner => facade::Scanner, "scanner");
 
-/// Prepares a scan. Sends nothing. `options` may be NULL. NULL, with an error, if an argument is wrong.
+/// Prepares a scan. Sends no request. `options` may be NULL. NULL, with an error, if an argument is wrong.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_scan(
     client: *mut ks_client,
@@ -372,7 +372,7 @@ pub unsafe extern "C" fn ks_get(client: *mut ks_client, key: ks_bytes) -> *mut k
     prepare(|| unsafe { Ok(handles::get(client)?.get_key(key.one_key()?)) })
 }
 
-/// Drops the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
+/// Compacts the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_compact(
     client: *mut ks_client,

@@ -1,4 +1,4 @@
-//! Runs a function after the program's exit handlers and static destructors. Each system's loader offers another way.
+//! Runs a function after the application's exit handlers and static destructors. Each system's loader offers another way.
 
 use std::sync::OnceLock;
 
@@ -10,7 +10,7 @@ static HANDLER: OnceLock<fn()> = OnceLock::new();
 #[unsafe(link_section = ".fini_array.00100")]
 static HOOK: extern "C" fn() = run;
 
-/// Elsewhere a constructor registers an exit handler. It precedes those of the program, so it runs after them.
+/// Elsewhere a constructor registers an exit handler. It precedes those of the application, so it runs after them.
 #[cfg(not(target_os = "linux"))]
 #[used]
 #[cfg_attr(

@@ -1,4 +1,4 @@
-//! Leases that the program keeps alive itself.
+//! Leases that the application keeps alive itself.
 
 use keystead_facade as facade;
 
@@ -13,7 +13,7 @@ use crate::records::{Record, answers, ks_header, records};
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_lease {
-    /// Where the answer comes from.
+    /// The member and revision of the response.
     pub header: ks_header,
     /// Its id.
     pub id: i64,
@@ -92,7 +92,7 @@ use keystead_facade::arguments::natural;
 
 use crate::arguments::ttl;
 
-/// Grants a lease of `ttl_ms`, at least a second. It ends unless `ks_lease_keep_alive` renews it; `ks_session_open` does that by itself.
+/// Grants a lease of `ttl_ms`, at least a second. It expires unless `ks_lease_keep_alive` renews it; `ks_session_open` does that by itself.
 /// Result: a `ks_lease`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_grant(client: *mut ks_client, ttl_ms: i64) -> *mut ks_call {
@@ -121,7 +121,7 @@ pub extern "C" fn ks_lease_keep_alive(client: *mut ks_client, lease: i64) -> *mu
     prepare(|| Ok(handles::get(client)?.keep_alive_once(natural(lease)?)))
 }
 
-/// Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
+/// Revokes a lease and deletes the keys that are attached to it. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_revoke(client: *mut ks_client, lease: i64) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.revoke(natural(lease)?)))

@@ -32,7 +32,7 @@ pub struct ks_lock_options {
     /// `sizeof(ks_lock_options)`.
     pub size: usize,
     /// How long to wait until the lock is free. By default without a limit. After it the call fails with `KS_ERROR_KIND_LOCK_TIMEOUT`, or
-    /// with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not answer, and certainly holds nothing.
+    /// with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not respond, and certainly holds nothing.
     pub timeout_ms: i64,
     /// How long the lock outlives a holder that was killed, at least a second. By default ten seconds.
     pub ttl_ms: i64,
@@ -47,7 +47,7 @@ unsafe impl Options for ks_lock_options {
     const NAME: &'static str = "ks_lock_options";
 }
 
-/// What a lock needs, read from a program's arguments.
+/// What a lock needs, read from an application's arguments.
 pub(crate) struct Wanted {
     pub(crate) client: Client,
     pub(crate) name: Bytes,
@@ -347,19 +347,19 @@ pub extern "C" fn ks_guard_lease(guard: *mut ks_guard) -> i64 {
     handles::with(guard, |guard| guard.lease()).unwrap_or(NO_LEASE)
 }
 
-/// Whether the lock is held, judged by the local clock. Sends nothing.
+/// Whether the lock is held, according to the local clock. Sends no request.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_state(guard: *mut ks_guard) -> ks_state {
     state_of(handles::with(guard, |guard| guard.state())).into()
 }
 
-/// Why the lock was lost. Sends nothing.
+/// Why the lock was lost. Sends no request.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_loss(guard: *mut ks_guard) -> ks_loss {
     state_of(handles::with(guard, |guard| guard.state())).into()
 }
 
-/// Returns true if the lock is held, judged by the local clock; otherwise false, with an error that names the reason. Sends nothing.
+/// Returns true if the lock is held, according to the local clock; otherwise false, with an error that names the reason. Sends no request.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_guard_check(guard: *mut ks_guard, error: *mut *mut ks_error) -> bool {
     // SAFETY: `error` is NULL or may be written to, as the header says.

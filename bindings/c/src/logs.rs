@@ -1,4 +1,4 @@
-//! Passes the client's log records to the program's callback, on a thread of their own.
+//! Passes the client's log records to the application's callback, on a thread of their own.
 
 use std::cell::Cell;
 use std::ffi::{CString, c_char, c_void};
@@ -35,7 +35,7 @@ pub type ks_log_callback =
 
 struct Logger {
     function: unsafe extern "C" fn(*mut c_void, ks_log_level, *const c_char),
-    /// An address, which only the program reads.
+    /// An address, which only the application reads.
     user: usize,
     level: ks_log_level,
     permit: Permit,
@@ -87,7 +87,7 @@ pub unsafe extern "C" fn ks_set_log(
     unsafe { now(error, false, set) }
 }
 
-/// Starts this process's log thread if the program has a callback.
+/// Starts this process's log thread if the application has a callback.
 pub(crate) fn start() -> Result<()> {
     if LOGGER.load().is_none() {
         return Ok(());

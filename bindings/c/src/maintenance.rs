@@ -16,7 +16,7 @@ use crate::records::{Record, answers, ks_header, records};
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_status {
-    /// Where the answer comes from.
+    /// The member and revision of the response.
     pub header: ks_header,
     /// The server's version.
     pub version: *const c_char,
@@ -70,7 +70,7 @@ impl Record for facade::Status {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_hash_result {
-    /// Where the answer comes from.
+    /// The member and revision of the response.
     pub header: ks_header,
     /// The hash. Members with the same keys, revision and compaction have the same one.
     pub hash: u32,
@@ -197,7 +197,7 @@ use keystead_facade::arguments::natural;
 
 use crate::arguments::required_path;
 
-/// Reads the status of the member that answers. Result: a `ks_status`.
+/// Reads the status of the member that responds. Result: a `ks_status`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_member_status(client: *mut ks_client) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.status()))
@@ -232,7 +232,7 @@ pub extern "C" fn ks_disarm(client: *mut ks_client, member_id: u64, kind: c_int)
     })
 }
 
-/// Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
+/// Transfers the Raft leadership to the member `target`. The leader must respond: see `ks_at`. Result: a `ks_header`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_move_leader(client: *mut ks_client, target: u64) -> *mut ks_call {
     prepare(|| Ok(handles::get(client)?.move_leader(target)))

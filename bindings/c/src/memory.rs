@@ -1,4 +1,4 @@
-//! The memory of results. Each result is one struct with everything that it points to, in memory of its own, until the program frees it.
+//! The memory of results. Each result is one struct with everything that it points to, in memory of its own, until the application frees it.
 
 use std::collections::HashMap;
 use std::ffi::{c_char, c_void};
@@ -47,7 +47,7 @@ impl Arena {
     }
 }
 
-/// Builds a result, which the program must free.
+/// Builds a result, which the application must free.
 pub(crate) fn result<T: Copy>(build: impl FnOnce(&Arena) -> T) -> *mut T {
     let arena = Arena(Bump::new());
     let value = build(&arena);

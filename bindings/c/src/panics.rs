@@ -1,4 +1,4 @@
-//! Keeps panics inside this crate: one that reached C would end the program.
+//! Keeps panics inside this crate: one that reached C would end the application.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

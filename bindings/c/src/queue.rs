@@ -20,9 +20,9 @@ handle!(ks_queue => Queue, "queue");
 pub struct ks_completion {
     /// The token that the call was submitted with.
     pub token: u64,
-    /// The call's result, which the program must free.
+    /// The call's result, which the application must free.
     pub result: *mut c_void,
-    /// The call's error, which the program must free. NULL after a success.
+    /// The call's error, which the application must free. NULL after a success.
     pub error: *mut ks_error,
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct Queue(Arc<Shared>);
 
 struct Shared {
     completions: Arc<Completions<Completed>>,
-    /// What was taken from `completions` at once and not yet by the program.
+    /// What was taken from `completions` at once and not yet by the application.
     taken: Mutex<VecDeque<Completed>>,
 }
 

@@ -6,7 +6,7 @@ use crate::client::ks_client;
 use crate::handles;
 
 /// Takes the first item of a queue, and waits up to `timeout_ms` if there is none; less than 0 means without a limit. Result: a `ks_bytes`. Each
-/// item goes to one taker.
+/// item goes to one consumer.
 ///
 /// After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` and has taken nothing. The time limit of `ks_wait`, or `ks_cancel`,
 /// may lose an item that was being taken.

@@ -12,7 +12,7 @@ use crate::memory::{Arena, result};
 
 /// The result of a call.
 pub(crate) trait Answer: Send + 'static {
-    /// The pointer that the program gets, or the error that a reservation holds.
+    /// The pointer that the application gets, or the error that a reservation holds.
     fn answer(self) -> Result<*mut c_void>;
 }
 
@@ -78,13 +78,13 @@ pub(crate) fn unix_time(time: SystemTime) -> i64 {
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// Where an answer comes from.
+/// The member and revision of a response.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_header {
     /// The cluster's id.
     pub cluster_id: u64,
-    /// The id of the member that answered.
+    /// The id of the member that responded.
     pub member_id: u64,
     /// The store's revision.
     pub revision: i64,
@@ -169,7 +169,7 @@ impl Record for Vec<facade::KeyValue> {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_range_result {
-    /// Where the answer comes from.
+    /// The member and revision of the response.
     pub header: ks_header,
     /// The keys that were found.
     pub kvs: *const ks_kv,
@@ -199,7 +199,7 @@ impl Record for facade::RangeResult {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_put_result {
-    /// Where the answer comes from. `header.revision` is the revision of the write.
+    /// The member and revision of the response. `header.revision` is the revision of the write.
     pub header: ks_header,
     /// The key before the write, if `prev_kv` asked for it. NULL if it did not exist.
     pub prev_kv: *const ks_kv,
@@ -221,7 +221,7 @@ impl Record for facade::PutResult {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_delete_result {
-    /// Where the answer comes from.
+    /// The member and revision of the response.
     pub header: ks_header,
     /// The number of deleted keys.
     pub deleted: i64,
@@ -293,7 +293,7 @@ impl Record for OpResult {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_txn_result {
-    /// Where the answer comes from.
+    /// The member and revision of the response.
     pub header: ks_header,
     /// Whether all compares held, so that `then` ran and not `otherwise`.
     pub succeeded: bool,

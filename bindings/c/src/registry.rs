@@ -182,7 +182,7 @@ pub unsafe extern "C" fn ks_registration_key(
     unsafe { now(error, std::ptr::null_mut(), key) }
 }
 
-/// Whether an endpoint is registered, as far as this process knows. Sends nothing. NULL, with an error, if there is no such registration.
+/// Whether an endpoint is registered, as far as this process knows. Sends no request. NULL, with an error, if there is no such registration.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_registration_look(
     registration: *mut ks_registration,
@@ -210,7 +210,7 @@ pub unsafe extern "C" fn ks_registration_changed(
     })
 }
 
-/// The state of a registration, as far as this process knows. Sends nothing. `KS_ENDPOINT_STATE_LOST` if there is no such registration.
+/// The state of a registration, as far as this process knows. Sends no request. `KS_ENDPOINT_STATE_LOST` if there is no such registration.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_registration_state(registration: *mut ks_registration) -> ks_endpoint_state {
     let state = handles::with(registration, |it| it.registration.state());
@@ -229,7 +229,7 @@ pub extern "C" fn ks_registration_state_changed(
     })
 }
 
-/// Why the check of a registration fails. Sends nothing. NULL without an error while the endpoint counts as healthy.
+/// Why the check of a registration fails. Sends no request. NULL without an error while the endpoint counts as healthy.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_registration_failure(
     registration: *mut ks_registration,

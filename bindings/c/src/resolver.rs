@@ -13,7 +13,7 @@ use crate::handles::{self, handle};
 use crate::memory::result;
 use crate::records::{Record as _, answers_with_handle, ks_service_endpoint, ks_service_endpoints};
 
-/// The current endpoints of a service. Freeing it ends that.
+/// The current endpoints of a service. Freeing it stops it.
 pub struct ks_resolver(());
 handle!(ks_resolver => facade::Resolver, "resolver", |resolver| resolver.close());
 answers_with_handle!(facade::Resolver => ks_resolver);
@@ -119,7 +119,7 @@ fn pick(resolver: *mut ks_resolver, how: Pick) -> Result<*mut ks_service_endpoin
     }))
 }
 
-/// Reports that an address did not answer, so that this resolver avoids it for a while. Sends nothing, and ignores an unknown address.
+/// Reports that an address did not respond, so that this resolver avoids it for a while. Sends no request, and ignores an unknown address.
 /// Returns false, with an error, if an argument is wrong.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_resolver_report_failure(
@@ -166,7 +166,7 @@ pub extern "C" fn ks_resolver_close(resolver: *mut ks_resolver) -> bool {
 
 // From here on, bindings/generate writes the code.
 
-/// Waits until the resolver knows every registration that ended before this call. Result: an `int64_t` with its revision.
+/// Waits until the resolver knows every registration that completed before this call. Result: an `int64_t` with its revision.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_resolver_sync(resolver: *mut ks_resolver) -> *mut ks_call {
     prepare(|| Ok(handles::get(resolver)?.sync()))

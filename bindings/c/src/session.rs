@@ -18,7 +18,7 @@ handle!(ks_session => facade::Session, "session", |session| {
 });
 answers_with_handle!(facade::Session => ks_session);
 
-/// The state of a session, a lock or a leadership, judged by the local clock.
+/// The state of a session, a lock or a leadership, according to the local clock.
 #[repr(C)]
 pub enum ks_state {
     /// The lease was renewed recently.
@@ -44,7 +44,7 @@ impl From<SessionState> for ks_state {
 pub enum ks_loss {
     /// It is not lost.
     None = 0,
-    /// The server answered no renewal before the lease ran out.
+    /// The server confirmed no renewal before the lease ran out.
     Expired = 1,
     /// It was closed here, or a client revoked the lease or deleted the key.
     Revoked = 2,
@@ -99,13 +99,13 @@ pub extern "C" fn ks_session_remaining_ms(session: *mut ks_session) -> i64 {
     handles::with(session, |session| ms(session.remaining())).unwrap_or(0)
 }
 
-/// The session's state. Sends nothing.
+/// The session's state. Sends no request.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_state(session: *mut ks_session) -> ks_state {
     state_of(handles::with(session, |session| session.state())).into()
 }
 
-/// Why the session was lost. Sends nothing.
+/// Why the session was lost. Sends no request.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_loss(session: *mut ks_session) -> ks_loss {
     state_of(handles::with(session, |session| session.state())).into()
@@ -138,7 +138,7 @@ pub unsafe extern "C" fn ks_session_put(
     prepare(|| unsafe { Ok(handles::get(session)?.put(key.one_key()?, value.read()?)) })
 }
 
-/// Ends the session and deletes its keys. The handle must still be freed. No result.
+/// Closes the session and deletes its keys. The handle must still be freed. No result.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_close(session: *mut ks_session) -> *mut ks_call {
     prepare(|| Ok(handles::get(session)?.close()))

@@ -1,9 +1,9 @@
-//! Keeps tokio's signal pipe out of the program's file descriptors.
+//! Keeps tokio's signal pipe out of the application's file descriptors.
 //!
 //! The library handles no signals. But when any crate of a build enables tokio's feature `signal`, tokio opens one socket pair for the
 //! process, remembers its number for ever, and every new runtime reads from a duplicate of that number. After `fork` and `closefrom`, the
-//! number belongs to the program. tokio has no switch for this, so the linker redirects the library's own calls of two functions to this
-//! file (`--wrap` in build.rs and packaging/seal). The program's calls are not affected.
+//! number belongs to the application. tokio has no switch for this, so the linker redirects the library's own calls of two functions to this
+//! file (`--wrap` in build.rs and packaging/seal). The application's calls are not affected.
 
 use std::ffi::{c_int, c_long};
 

@@ -45,7 +45,7 @@ pub enum ks_isolation {
 }
 numbered!(ks_isolation: SerializableSnapshot Serializable RepeatableReads ReadCommitted);
 
-/// Prepares runs; `isolation` is a `ks_isolation`. Sends nothing. NULL, with an error, if an argument is wrong.
+/// Prepares runs; `isolation` is a `ks_isolation`. Sends no request. NULL, with an error, if an argument is wrong.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_stm_new(
     client: *mut ks_client,

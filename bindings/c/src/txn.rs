@@ -197,7 +197,7 @@ unsafe fn read(given: *const ks_txn) -> Result<ks_txn> {
     unsafe { options(given) }
 }
 
-/// A transaction of a program, and whether it must run exactly once.
+/// A transaction of an application, and whether it must run exactly once.
 ///
 /// # Safety
 /// `given` and its pointers are valid.

@@ -15,7 +15,7 @@ use crate::records::{Record as _, ks_kv};
 pub struct ks_update(());
 handle!(ks_update => facade::Update, "update");
 
-/// Prepares an update of a key. Sends nothing. NULL, with an error, if an argument is wrong.
+/// Prepares an update of a key. Sends no request. NULL, with an error, if an argument is wrong.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_update_new(
     client: *mut ks_client,
@@ -42,7 +42,7 @@ pub unsafe extern "C" fn ks_update_write(update: *mut ks_update, value: ks_bytes
     })
 }
 
-/// The key as it was last read. Sends nothing. NULL without an error if it did not exist.
+/// The key as it was last read. Sends no request. NULL without an error if it did not exist.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_update_current(
     update: *mut ks_update,

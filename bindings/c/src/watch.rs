@@ -13,7 +13,7 @@ use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
 use crate::records::{Answer, Record, answers, answers_with_handle, ks_kv, records};
 
-/// A running watch. It survives lost connections and misses nothing: what it cannot deliver, it tells. Freeing it ends it.
+/// A running watch. It survives lost connections and misses nothing: what it cannot deliver, it reports. Freeing it ends it.
 pub struct ks_watcher(());
 handle!(ks_watcher => facade::Watcher, "watcher", |watcher| watcher.cancel());
 answers_with_handle!(facade::Watcher => ks_watcher);
@@ -52,7 +52,7 @@ pub struct ks_watch_options {
     pub on_gap: c_int,
     /// How many keys the watch may remember for `KS_ON_GAP_DIFF`.
     pub max_keys: u32,
-    /// How many bytes of notices may wait for the program before the server is asked to stop for a while.
+    /// How many bytes of notices may wait for the application before the server is asked to stop for a while.
     pub buffer_bytes: usize,
 }
 
@@ -61,7 +61,7 @@ unsafe impl Options for ks_watch_options {
     const NAME: &'static str = "ks_watch_options";
 }
 
-/// How many keys a watch remembers if the program does not say.
+/// How many keys a watch remembers if the application does not say.
 const MAX_KEYS: u32 = 1_000_000;
 
 fn watch(keys: facade::KeyRange, given: &ks_watch_options) -> Result<Watch> {
@@ -107,7 +107,7 @@ pub unsafe extern "C" fn ks_watch(
     })
 }
 
-/// Ends the watch and drops the notices that were not read. Its handle must still be freed. Returns false if there is no such watch.
+/// Cancels the watch and drops the notices that were not read. Its handle must still be freed. Returns false if there is no such watch.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_watch_cancel(watcher: *mut ks_watcher) -> bool {
     handles::with(watcher, |watcher| watcher.cancel()).is_ok()
@@ -121,7 +121,7 @@ pub struct ks_lag {
     pub revision: i64,
     /// The age of that knowledge.
     pub staleness_ms: i64,
-    /// The size of the notices that wait for the program.
+    /// The size of the notices that wait for the application.
     pub buffered_bytes: usize,
     /// Whether there is a connection.
     pub connected: bool,
@@ -138,7 +138,7 @@ impl From<Lag> for ks_lag {
     }
 }
 
-/// How far the watch is behind the server. Sends nothing. NULL, with an error, if there is no such watch.
+/// How far the watch is behind the server. Sends no request. NULL, with an error, if there is no such watch.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_watch_lag(
     watcher: *mut ks_watcher,
@@ -201,7 +201,7 @@ pub enum ks_notice_kind {
     Disconnected = 2,
     /// The watch is connected again and has missed nothing.
     Resumed = 3,
-    /// `kvs` has a page of the current keys. A program that keeps a copy clears it at page 0 and adds the keys of each page.
+    /// `kvs` has a page of the current keys. An application that keeps a copy clears it at page 0 and adds the keys of each page.
     Reset = 4,
     /// `events` has the difference between what was delivered before and the current keys.
     Diff = 5,
@@ -221,7 +221,7 @@ pub enum ks_reset_cause {
     Restored = 3,
 }
 
-/// What a watch tells.
+/// What a watch reports.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_notice {

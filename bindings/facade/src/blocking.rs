@@ -3,7 +3,7 @@
 //!
 //! Each client has one small runtime for this, which runs only while a thread waits. If another thread uses it, a request runs on the I/O
 //! thread instead. A client has this runtime only while it makes many requests, because a server that stops or pings would otherwise wait for
-//! an answer of the second connection.
+//! a response of the second connection.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};

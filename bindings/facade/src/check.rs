@@ -32,7 +32,7 @@ const ABANDONED: &str = "the thread or task that ran the check has ended";
 #[derive(Debug)]
 pub struct Check(pub(crate) client::Check);
 
-/// What a program says about a check. The rest has the client's defaults.
+/// What an application says about a check. The rest has the client's defaults.
 #[derive(Clone, Debug, Default)]
 #[allow(
     missing_docs,
@@ -62,7 +62,7 @@ impl Check {
         options.apply(probe.into_check())
     }
 
-    /// A check that the language runs. Its loop must have started before the registration, which waits for the first answer.
+    /// A check that the language runs. Its loop must have started before the registration, which waits for the first response.
     ///
     /// # Errors
     /// An option is wrong.
@@ -84,7 +84,7 @@ impl Check {
     }
 }
 
-/// Takes the answer to one run. It is closed once the run has timed out.
+/// Takes the response to one run. It is closed once the run has timed out.
 type Reply = oneshot::Sender<Result<(), String>>;
 
 async fn ask(due: mpsc::Sender<Reply>) -> Result<(), String> {
@@ -163,7 +163,7 @@ impl CheckRunner {
         })
     }
 
-    /// Answers the run that `next` returned last, with the reason if it has failed. An answer after the timeout is ignored. Never waits.
+    /// Reports the result of the run that `next` returned last, with the reason if it has failed. A response after the timeout is ignored. Never waits.
     pub fn answer(&self, result: Result<(), String>) {
         if let Some(reply) = self.0.get().and_then(|runs| runs.current.lock().take()) {
             let _ = reply.send(result);

@@ -59,7 +59,7 @@ impl Client {
     /// Connects now instead of with the first call.
     ///
     /// # Errors
-    /// `Unavailable`: no endpoint answered.
+    /// `Unavailable`: no endpoint responded.
     pub fn connect(&self) -> Call<()> {
         self.call(|client| async move { client.ready().await })
     }

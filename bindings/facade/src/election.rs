@@ -25,7 +25,7 @@ pub struct Election {
 }
 
 impl Client {
-    /// An election by name. Candidates use `session`, or the client's shared session with this `ttl`. Sends nothing.
+    /// An election by name. Candidates use `session`, or the client's shared session with this `ttl`. Sends no request.
     pub fn election(
         &self,
         name: Bytes,
@@ -70,7 +70,7 @@ impl Election {
         Call::new(async move { Ok(this.get()?.leader().await?) })
     }
 
-    /// Observes the election: who leads now, and every change. Sends nothing.
+    /// Observes the election: who leads now, and every change. Sends no request.
     pub fn observe(&self) -> LeaderObserver {
         LeaderObserver {
             election: self.clone(),

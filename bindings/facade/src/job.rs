@@ -80,7 +80,7 @@ impl Client {
 }
 
 impl JobRun {
-    /// Whether this process still has the job to itself, judged by the local clock. Sends nothing.
+    /// Whether this process still has the job to itself, according to the local clock. Sends no request.
     pub fn state(&self) -> SessionState {
         let forked = SessionState::Lost(Loss::Forked);
         self.inner.get().map_or(forked, |it| it.run.state())

@@ -57,7 +57,7 @@ macro_rules! with_session_choice {
 pub(crate) use with_session_choice;
 
 impl Client {
-    /// A lock by name, owned by `session` or by the client's shared session with this `ttl`. Sends nothing.
+    /// A lock by name, owned by `session` or by the client's shared session with this `ttl`. Sends no request.
     pub fn lock(&self, name: Bytes, session: Option<Session>, ttl: Option<Duration>) -> Lock {
         Lock {
             client: self.clone(),
@@ -77,7 +77,7 @@ impl Lock {
     ///
     /// # Errors
     /// `LockTimeout`: another client still held the lock after `limit`. A limit of zero tries once, without waiting. `Unavailable`: the
-    /// cluster did not answer. See [`client::Lock::try_lock_for`].
+    /// cluster did not respond. See [`client::Lock::try_lock_for`].
     pub fn lock(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
         Call::new(async move {
@@ -176,7 +176,7 @@ impl Guard {
         self.facts.lease
     }
 
-    /// Whether the lock is held, judged by the local clock. Sends nothing.
+    /// Whether the lock is held, according to the local clock. Sends no request.
     pub fn state(&self) -> SessionState {
         let forked = SessionState::Lost(Loss::Forked);
         self.held.get().map_or(forked, |held| held.guard().state())
@@ -187,7 +187,7 @@ impl Guard {
         self.facts.released.load(Ordering::Relaxed)
     }
 
-    /// Fails if the lock is no longer held, judged by the local clock.
+    /// Fails if the lock is no longer held, according to the local clock.
     ///
     /// # Errors
     /// `LockLost`: it is no longer held.
@@ -253,7 +253,7 @@ impl Guard {
     /// continues in the background.
     ///
     /// # Errors
-    /// `LockLost`: it had been lost before. `DeadlineExceeded`: the server has not answered yet; the release continues in the background.
+    /// `LockLost`: it had been lost before. `DeadlineExceeded`: the server has not responded yet; the release continues in the background.
     pub fn release(&self) -> Call<()> {
         let releasing = ReleaseOnDrop(self.clone());
         Call::new(async move {

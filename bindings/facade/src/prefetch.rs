@@ -1,4 +1,4 @@
-//! Keeps the notices of a stream until the program really receives them.
+//! Keeps the notices of a stream until the application really receives them.
 //!
 //! A cancellation or a timeout can cross a call's result, which is then dropped. So the result of a call that reads a stream is only a
 //! [`Reservation`], and the binding takes the notices once the result can no longer be dropped. The pages of a scan count as notices.

@@ -44,7 +44,7 @@ pub struct Queue {
 }
 
 impl Client {
-    /// A reader-writer lock by name. Sends nothing.
+    /// A reader-writer lock by name. Sends no request.
     pub fn rwlock(&self, name: Bytes, session: Option<Session>, ttl: Option<Duration>) -> RwLock {
         RwLock {
             client: self.clone(),
@@ -53,7 +53,7 @@ impl Client {
         }
     }
 
-    /// A semaphore by name with a number of permits. Sends nothing.
+    /// A semaphore by name with a number of permits. Sends no request.
     pub fn semaphore(
         &self,
         name: Bytes,
@@ -69,7 +69,7 @@ impl Client {
         }
     }
 
-    /// A barrier by name. Sends nothing.
+    /// A barrier by name. Sends no request.
     pub fn barrier(&self, name: Bytes) -> Barrier {
         Barrier {
             client: self.clone(),
@@ -77,7 +77,7 @@ impl Client {
         }
     }
 
-    /// A queue by name. Sends nothing.
+    /// A queue by name. Sends no request.
     pub fn queue(&self, name: Bytes) -> Queue {
         Queue {
             client: self.clone(),

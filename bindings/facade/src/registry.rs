@@ -70,13 +70,13 @@ impl Registration {
         &self.key
     }
 
-    /// Whether the endpoint is registered, as far as this process knows. Sends nothing.
+    /// Whether the endpoint is registered, as far as this process knows. Sends no request.
     pub fn state(&self) -> RegistrationState {
         let forked = RegistrationState::Lost(Loss::Forked);
         self.inner.get().map_or(forked, client::Registration::state)
     }
 
-    /// Why the check fails; `None` while the endpoint counts as healthy, and in a forked child. Sends nothing.
+    /// Why the check fails; `None` while the endpoint counts as healthy, and in a forked child. Sends no request.
     pub fn failure(&self) -> Option<CheckFailure> {
         self.inner.get()?.failure()
     }
@@ -86,7 +86,7 @@ impl Registration {
         self.changed_as(seen, |state| state)
     }
 
-    /// Waits until what `view` makes of the state differs from `seen`, for a language whose type does not tell all states apart.
+    /// Waits until what `view` makes of the state differs from `seen`, for a language whose type does not distinguish all states.
     pub fn changed_as<T: PartialEq + Send + 'static>(
         &self,
         seen: T,

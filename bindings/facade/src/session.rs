@@ -50,7 +50,7 @@ impl Session {
         self.ttl
     }
 
-    /// Whether the lease is valid, judged by the local clock. Sends nothing.
+    /// Whether the lease is valid, according to the local clock. Sends no request.
     pub fn state(&self) -> SessionState {
         let forked = SessionState::Lost(Loss::Forked);
         self.inner.get().map_or(forked, client::Session::state)
@@ -97,7 +97,7 @@ impl Session {
         Call::new(async move { Ok(this.get()?.put_ephemeral(key, value).await?) })
     }
 
-    /// Ends the session and deletes the keys attached to it. Closing it again does nothing.
+    /// Closes the session and deletes the keys attached to it. Closing it again does nothing.
     pub fn close(&self) -> Call<()> {
         let this = self.clone();
         Call::new(async move {

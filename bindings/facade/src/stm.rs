@@ -33,7 +33,7 @@ pub struct StmRun {
 }
 
 impl Client {
-    /// Prepares to run a function. Sends nothing.
+    /// Prepares to run a function. Sends no request.
     pub fn stm(&self, isolation: Isolation) -> Stm {
         Stm {
             client: self.clone(),

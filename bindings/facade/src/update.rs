@@ -22,7 +22,7 @@ pub struct Update {
 }
 
 impl Client {
-    /// Prepares an update of a key. Sends nothing.
+    /// Prepares an update of a key. Sends no request.
     pub fn update(&self, key: Bytes) -> Update {
         Update {
             client: self.clone(),

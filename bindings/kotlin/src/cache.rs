@@ -1,4 +1,4 @@
-//! Caches. The program reads a copy of the keys in Kotlin; a subscription keeps it up to date.
+//! Caches. The application reads a copy of the keys in Kotlin; a subscription keeps it up to date.
 
 use keystead_facade::{Cache, CacheOptions, CacheSubscription, Client, Reservation, Result};
 

@@ -14,7 +14,7 @@ use crate::reply::Reply;
 
 struct Calls {
     replies: Arc<Completions<Settled>>,
-    /// By their tokens, which the program chooses. A call is removed when it is cancelled or its reply is written.
+    /// By their tokens, which the application chooses. A call is removed when it is cancelled or its reply is written.
     running: Mutex<HashMap<i64, Op>>,
     /// Replies that do not come from the I/O thread, because it is not running.
     direct: Mutex<Vec<u8>>,

@@ -19,7 +19,7 @@ pub(crate) fn prepare(name: &str, request: &mut Arguments<'_>) -> Box<dyn Submit
     }
 }
 
-/// Runs the method that a request names and writes its answer.
+/// Runs the method that a request names and writes its response.
 pub(crate) fn run(request: &mut Arguments<'_>, reply: &mut Reply<'_>) -> Result<()> {
     caught(|| match find(request.word()?, request)? {
         Method::Now(answer) => {

@@ -1,4 +1,4 @@
-//! What a method returns: a call to submit, or an answer.
+//! What a method returns: a call to submit, or a response.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::reply::{Answer, Reply};
 pub(crate) enum Method {
     /// A call, which starts when it is submitted.
     Call(Box<dyn Submit>),
-    /// An answer that needed no call.
+    /// A response that needed no call.
     Now(Box<dyn FnOnce(&mut Reply<'_>)>),
 }
 
@@ -20,7 +20,7 @@ impl Method {
         Method::Now(Box::new(move |reply| answer.write(reply)))
     }
 
-    /// The answer of a method that has already done everything.
+    /// The response of a method that has already done everything.
     pub(crate) fn done() -> Method {
         Method::now(())
     }

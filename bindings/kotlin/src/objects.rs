@@ -1,4 +1,4 @@
-//! The objects that a program holds, such as clients and locks, by their handles. The handle of a closed object is an error and not a crash.
+//! The objects that an application holds, such as clients and locks, by their handles. The handle of a closed object is an error and not a crash.
 
 use std::any::Any;
 use std::sync::LazyLock;
@@ -20,7 +20,7 @@ pub(crate) fn add(object: impl Send + Sync + 'static) -> i64 {
 /// The object of a handle.
 ///
 /// # Errors
-/// `Closed`: the program has closed it.
+/// `Closed`: the application has closed it.
 pub(crate) fn get<T: Clone + 'static>(handle: i64) -> Result<T> {
     let objects = OBJECTS.lock();
     let object = objects.get(key(handle));

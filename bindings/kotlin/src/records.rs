@@ -1,4 +1,4 @@
-//! Writes the answers of calls. `Records.kt` and its neighbours read them in the same order.
+//! Writes the responses of calls. `Records.kt` and its neighbours read them in the same order.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

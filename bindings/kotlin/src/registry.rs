@@ -77,7 +77,7 @@ fn endpoint(args: &mut Arguments<'_>) -> Result<Endpoint> {
     Ok(arguments::endpoint(args.text()?, args.word()?)?)
 }
 
-/// The state that the program has seen, as `records.rs` writes it.
+/// The state that the application has seen, as `records.rs` writes it.
 fn seen(args: &mut Arguments<'_>) -> Result<RegistrationState> {
     match args.word()? {
         "registered" => Ok(RegistrationState::Registered {

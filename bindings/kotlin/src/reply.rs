@@ -8,7 +8,7 @@ use keystead_facade::{Bytes, Error, Result};
 
 use crate::objects;
 
-/// A reply under construction: its length, the token of its call, whether it failed, the handle of the object in it or 0, and the answer.
+/// A reply under construction: its length, the token of its call, whether it failed, the handle of the object in it or 0, and the response.
 pub(crate) struct Reply<'a> {
     replies: &'a mut Vec<u8>,
     start: usize,

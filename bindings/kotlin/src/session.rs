@@ -23,7 +23,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     }))
 }
 
-/// The state that the program has seen.
+/// The state that the application has seen.
 fn seen(args: &mut Arguments<'_>) -> Result<SessionState> {
     Ok(match args.flag()? {
         true => SessionState::Suspect,

@@ -1,4 +1,4 @@
-//! Health checks. `_check.py` runs the program's function.
+//! Health checks. `_check.py` runs the application's function.
 
 use std::path::PathBuf;
 

@@ -107,7 +107,7 @@ fn jobs(py: Python<'_>, jobs: &[JobStatus]) -> PyResult<Py<PyAny>> {
     list(py, each.collect::<PyResult<_>>()?)
 }
 
-/// The host, the program, the process id, and the time in seconds since 1970.
+/// The host, the application, the process id, and the time in seconds since 1970.
 pub(crate) fn process(process: &Process) -> (&str, &str, u32, f64) {
     (
         &process.host,

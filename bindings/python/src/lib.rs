@@ -83,7 +83,7 @@ mod _native {
         keystead_facade::logs::collect();
     }
 
-    /// Queues a warning among the client's log records. Unlike `logging`, it runs no code of the program.
+    /// Queues a warning among the client's log records. Unlike `logging`, it runs no code of the application.
     #[pyfunction]
     fn warn(message: &str) {
         keystead_facade::logs::warn(message);

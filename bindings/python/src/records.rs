@@ -1,4 +1,4 @@
-//! The most frequent answers as native classes, which copy their bytes to Python only when a field is read.
+//! The most frequent responses as native classes, which copy their bytes to Python only when a field is read.
 
 use keystead_facade as facade;
 use keystead_facade::Bytes;
@@ -112,7 +112,7 @@ where
     Ok(made)
 }
 
-/// The member and cluster that answered, with the store's revision.
+/// The member and cluster that responded, with the store's revision.
 #[pyclass(frozen, get_all, module = "keystead", from_py_object)]
 #[derive(Clone, Copy)]
 pub(crate) struct Header {

@@ -106,7 +106,7 @@ def test_a_callback_hears_of_a_lost_lock(other, caplog):
         other.delete(guard.key)
         guard.lost(LIMIT)
     assert heard.get(timeout=LIMIT) == "revoked" and heard.empty()
-    until(lambda: "a holder has lost its key" in caplog.text, "log record")
+    until(lambda: "a lock was lost" in caplog.text, "log record")
 
 
 async def test_an_async_callback_hears_of_a_loss_that_has_ended_its_block(other):

@@ -710,7 +710,7 @@ def test_a_child_that_was_forked_without_the_hooks_of_python_has_caches_and_a_lo
             print(cache["k"].value.decode(), len(resolver.endpoints()), flush=True)
             with client.lock("x") as guard:
                 client.delete(guard.key)
-                until(lambda: any("has lost its key" in record for record in records), "log record")
+                until(lambda: any("a lock was lost" in record for record in records), "log record")
                 os._exit(0)
         assert os.waitpid(child, 0)[1] == 0
         """

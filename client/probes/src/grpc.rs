@@ -16,10 +16,10 @@ use crate::reason;
 
 /// A flag for compression and the length precede each message.
 const PREFIX_BYTES: usize = 5;
-/// A valid answer has seven bytes. The limit must stay below HTTP/2's window, which the probe never extends.
+/// A valid response has seven bytes. The limit must stay below HTTP/2's window, which the probe never extends.
 const ANSWER_LIMIT_BYTES: usize = 4 << 10;
 
-const NOT_GRPC: &str = "the answer is not valid gRPC; the port may need another scheme";
+const NOT_GRPC: &str = "the response is not valid gRPC; the port may need another scheme";
 
 pub(crate) async fn ask(
     socket: impl AsyncRead + AsyncWrite + Unpin,

@@ -1,4 +1,4 @@
-//! One GET over HTTP/1.1. It reads answers as leniently as curl, because health pages are often small scripts: they
+//! One GET over HTTP/1.1. It reads responses as leniently as curl, because health pages are often small scripts: they
 //! answer before they have read the request, and their headers have mistakes.
 
 use http::StatusCode;
@@ -12,7 +12,7 @@ use crate::reply::{BODY_LIMIT_BYTES, Reply, await_body};
 /// Far more than any server sends.
 const MAX_HEADERS: usize = 1000;
 
-const NOT_HTTP: &str = "the answer is not valid HTTP/1; the port may need another scheme";
+const NOT_HTTP: &str = "the response is not valid HTTP/1; the port may need another scheme";
 
 struct Head {
     status: StatusCode,
@@ -53,7 +53,7 @@ pub(crate) async fn ask(
     })
 }
 
-/// Skips interim answers, and leaves the beginning of the body in `bytes`.
+/// Skips interim responses, and leaves the beginning of the body in `bytes`.
 async fn read_head(
     socket: &mut (impl AsyncRead + Unpin),
     bytes: &mut Vec<u8>,

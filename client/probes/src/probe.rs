@@ -27,7 +27,8 @@ const MAX_REDIRECTS: usize = 10;
 /// | `grpc://HOST:PORT[/SERVICE]`, `grpcs://…` | `grpc.health.v1.Health/Check` returns `SERVING` |
 ///
 /// `NAME:PASSWORD@` before an HTTP host is sent as basic authentication. Proxy variables are not read. After a redirect
-/// to another server, the probe sends neither that password nor its headers, and its reason does not quote the answer.
+/// to another server, the probe sends neither that password nor its headers, and its reason does not quote the
+/// response.
 #[derive(Clone)]
 pub struct Probe {
     first: Arc<Request>,
@@ -49,7 +50,7 @@ struct Request {
 }
 
 impl Probe {
-    /// Creates the probe for a URL. With TLS it trusts the system's authorities, which it reads now.
+    /// Creates the probe for a URL. With TLS it trusts the system's certificate authorities, which it reads now.
     ///
     /// # Errors
     /// The URL is not valid.
@@ -134,7 +135,7 @@ impl Probe {
         }
     }
 
-    /// The request that follows the answer to `last`.
+    /// The request that follows the response to `last`.
     fn redirected(&self, last: &Request, location: &[u8]) -> Result<Request, String> {
         let named = last.url_as_the_server_sees_it();
         let url = redirect::resolve(named.scheme(), &named.authority, named.path(), location);

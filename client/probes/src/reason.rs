@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 const QUOTE_LIMIT_CHARS: usize = 200;
 
 /// The reason if the connection ends too early.
-pub(crate) const CLOSED: &str = "the server closed the connection before it answered";
+pub(crate) const CLOSED: &str = "the server closed the connection before it responded";
 
 /// Describes the failure of a connection.
 pub(crate) fn of(error: &io::Error) -> String {

@@ -5,7 +5,7 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 /// Servers put these into a `Location` as they are, like all bytes outside ASCII.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
 
-/// Resolves `location` against the URL `SCHEME://AUTHORITY/PATH` that has answered with it.
+/// Resolves `location` against the URL `SCHEME://AUTHORITY/PATH` that has responded with it.
 pub(crate) fn resolve(scheme: &str, authority: &str, path: &str, location: &[u8]) -> String {
     let location = percent_encode(location, ESCAPED).to_string();
     let (new_path, rest) = location.split_at(location.find(['?', '#']).unwrap_or(location.len()));

@@ -21,7 +21,7 @@ pub(crate) struct Reply {
     pub(crate) is_cut_off: bool,
 }
 
-/// An answer that is no failure.
+/// A response that is no failure.
 pub(crate) enum Answer {
     Healthy,
     /// The value of the header `Location`.
@@ -37,7 +37,7 @@ impl Reply {
         }
         if status.is_success() || status.is_redirection() {
             return match self.is_cut_off {
-                true => Err("the server broke off in the middle of its answer".to_owned()),
+                true => Err("the server closed the connection in the middle of its response".to_owned()),
                 false => Ok(Answer::Healthy),
             };
         }

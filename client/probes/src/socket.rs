@@ -46,7 +46,7 @@ impl AsyncRead for Socket {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.read_bytes > READ_LIMIT_BYTES {
-            let message = format!("the answer is longer than {} KiB", READ_LIMIT_BYTES >> 10);
+            let message = format!("the response is longer than {} KiB", READ_LIMIT_BYTES >> 10);
             return Poll::Ready(Err(io::Error::other(message)));
         }
         let before = buffer.filled().len();

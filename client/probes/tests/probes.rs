@@ -217,7 +217,7 @@ async fn the_http_status_decides_and_the_body_explains() {
         (answer("599 X", &"ä".repeat(300)), &shortened),
         (
             "HTTP/1.1 103 Early Hints\r\n\r\n".repeat(20_000),
-            "the answer is longer than 256 KiB",
+            "the response is longer than 256 KiB",
         ),
     ] {
         let address = server(|socket| reply(socket, answer)).await;
@@ -231,7 +231,7 @@ async fn the_password_and_the_query_reach_the_server_but_not_the_reason() {
     let address = server(async |mut socket| sender.send(read_request(&mut socket).await)).await;
     let probe = Probe::new(&format!("http://me:p%40ss@{address}/health?token=1#top"));
     let reason = timeout(LIMIT, probe.expect("it is valid").run()).await;
-    let closed = "the server closed the connection before it answered";
+    let closed = "the server closed the connection before it responded";
     assert_eq!(
         reason,
         Ok(Err(format!("http://{address}/health: {closed}")))
@@ -244,7 +244,7 @@ async fn the_password_and_the_query_reach_the_server_but_not_the_reason() {
 
 #[tokio::test]
 async fn a_server_may_answer_before_the_request_but_must_finish_its_answer() {
-    let cut_off = "the server broke off in the middle of its answer";
+    let cut_off = "the server closed the connection in the middle of its response";
     for (answer, expected) in [
         (OK, "passed"),
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", cut_off),
@@ -363,7 +363,7 @@ async fn headers_of_a_grpc_probe_are_its_authority_and_metadata() {
 
 #[tokio::test]
 async fn only_a_serving_grpc_service_passes() {
-    let not_grpc = "the answer is not valid gRPC; the port may need another scheme";
+    let not_grpc = "the response is not valid gRPC; the port may need another scheme";
     for (service, expected) in [
         ("", "passed"),
         ("/shop.Cart", "passed"),

@@ -174,7 +174,7 @@ impl Contents {
         self.state.write().interruption = error;
     }
 
-    /// Ends the cache and drops its keys. Only the first error is kept.
+    /// Closes the cache and drops its keys. Only the first error is kept.
     pub(super) fn end(&self, error: Error) {
         let mut state = self.state.write();
         if state.ended.is_some() {

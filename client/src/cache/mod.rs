@@ -39,7 +39,7 @@ use subscription::Subscription;
 const DEFAULT_MAX_BYTES: usize = 256 << 20;
 /// How long `sync` waits for an event before it asks the server for progress.
 const FIRST_PROGRESS_REQUEST: Duration = Duration::from_millis(10);
-/// How long it waits before it asks again. A member that lags does not answer.
+/// How long it waits before it asks again. A member that lags does not respond.
 const PROGRESS_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Which keys to cache, and the size limit.
@@ -194,7 +194,7 @@ impl Cache {
     /// reads all its keys again.
     ///
     /// # Errors
-    /// `Unavailable`, `DeadlineExceeded`: the store did not answer, or the cache did not catch up, within the client's
+    /// `Unavailable`, `DeadlineExceeded`: the store did not respond, or the cache did not catch up, within the client's
     /// deadline. Otherwise the error with which the cache has ended.
     pub async fn sync(&self) -> Result<i64> {
         self.with_deadline(self.0.sync()).await
@@ -215,8 +215,8 @@ impl Cache {
         Subscription::new(self.clone())
     }
 
-    /// Ends the cache with its clones and subscriptions, and frees its keys. Later calls fail with `Closed`. Closing it
-    /// again has no effect. Never waits.
+    /// Closes the cache with its clones and subscriptions, and frees its keys. Later calls fail with `Closed`. Closing
+    /// it again has no effect. Never waits.
     pub fn close(&self) {
         let closed = Error::local(Kind::Closed, Code::Cancelled, "the cache was closed");
         self.0.reflector.contents().end(closed);

@@ -107,7 +107,7 @@ impl Subscription {
         Ok(Some(batch))
     }
 
-    /// Ends the subscription and discards the queued changes. Never waits.
+    /// Cancels the subscription and discards the queued changes. Never waits.
     pub fn cancel(&self) {
         *self.inbox.waiting.lock() = Waiting {
             cancelled: true,

@@ -57,8 +57,8 @@ impl Auth {
         *self.issuer.lock() = Arc::downgrade(connection);
     }
 
-    /// A call on `connection` got no answer. Drops a token that came from another connection: a restored etcd does not
-    /// reject it, but waits until its log reaches the index in the token.
+    /// A call on `connection` got no response. Drops a token that came from another connection: a restored etcd does
+    /// not reject it, but waits until its log reaches the index in the token.
     pub(super) fn timed_out(&self, connection: &Arc<Connection>) {
         let is_issuer = self.issuer.lock().ptr_eq(&Arc::downgrade(connection));
         if !is_issuer {

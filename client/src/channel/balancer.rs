@@ -59,7 +59,7 @@ pub(super) struct Configured {
 }
 
 struct State {
-    /// Empty until DNS has answered, if the options name only SRV records.
+    /// Empty until DNS has responded, if the options name only SRV records.
     endpoints: Vec<Endpoint>,
     /// `endpoints` came from the member list.
     from_member_list: bool,

@@ -44,7 +44,7 @@ pub(super) struct Head {
     pub token: Option<HeaderValue>,
 }
 
-/// The header by which `keystead top` names a program. None if the name has control characters.
+/// The header by which `keystead top` names an application. None if the name has control characters.
 pub(super) fn user_agent(program: &str) -> Option<HeaderValue> {
     let (program, version) = (program.replace(' ', "_"), env!("CARGO_PKG_VERSION"));
     let text = format!("{program} keystead-client/{version}");

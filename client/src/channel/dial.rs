@@ -33,7 +33,7 @@ const RESET_STREAMS: usize = 1 << 20;
 
 /// A connected socket.
 pub(super) struct Dialled {
-    /// Dropped before the socket, whose number the program may reuse as soon as it is closed.
+    /// Dropped before the socket, whose number the application may reuse as soon as it is closed.
     registered: RegisteredDescriptor,
     pub socket: Box<dyn Socket>,
 }

@@ -21,7 +21,7 @@ pub(crate) enum Failure {
         /// The request may have reached the server.
         sent: bool,
     },
-    /// The server answered with an error status.
+    /// The server responded with an error status.
     Status { code: Code, message: String },
     /// The request exceeded gRPC's size limit.
     RequestTooLarge(String),

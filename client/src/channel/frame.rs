@@ -171,7 +171,7 @@ pub(super) fn http_status(status: StatusCode) -> Failure {
     };
     Failure::Status {
         code,
-        message: format!("the server answered HTTP {status}"),
+        message: format!("the server responded with HTTP {status}"),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::telemetry::{self, ConnectionEvent, Sink, TelemetrySink};
 
 /// How often a connection in use is checked.
 const TICK: Duration = Duration::from_millis(250);
-/// A connection is pinged only after this much silence, so calls with quick answers cause no pings.
+/// A connection is pinged only after this much silence, so calls with quick responses cause no pings.
 const SILENCE: Duration = Duration::from_secs(1);
 /// A check that is this late means that the process itself was paused, so the silence does not count.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -178,7 +178,7 @@ impl Future for Driver {
             }
             Poll::Pending => {
                 ready!(driver.poll_liveness(context));
-                tracing::warn!("the server did not answer a ping; closing the connection");
+                tracing::warn!("the server did not respond to a ping; closing the connection");
             }
         }
         driver.activity.end();

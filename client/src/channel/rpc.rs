@@ -15,7 +15,7 @@ pub(crate) enum Effect {
     /// A transaction that writes, and has a read that the server may refuse. Up to etcd 3.6 only the answering member
     /// runs such reads. If it refuses one, the other members still apply the writes.
     WriteWithReads,
-    /// The promotion of a learner. A follower of etcd forwards it again if the leader's answer is lost, and returns
+    /// The promotion of a learner. A follower of etcd forwards it again if the leader's response is lost, and returns
     /// the last refusal.
     Promotion,
 }

@@ -28,7 +28,7 @@ pub(super) struct Srv {
 /// one.
 ///
 /// # Errors
-/// `InvalidArgument`: an endpoint is not valid. `Unavailable`: DNS has no records for an endpoint, or did not answer
+/// `InvalidArgument`: an endpoint is not valid. `Unavailable`: DNS has no records for an endpoint, or did not respond
 /// within the dial timeout.
 pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> {
     let mut found = Vec::new();
@@ -95,7 +95,7 @@ impl Srv {
         limit: Duration,
     ) -> Result<Vec<Address>, String> {
         let found = timeout(limit, self.resolve(nameservers)).await;
-        let found = found.unwrap_or_else(|_| Err(format!("no answer within {limit:?}")));
+        let found = found.unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
         found.map_err(|message| format!("{message} ({})", self.name))
     }
 

@@ -32,7 +32,7 @@ impl<Q: Message> Sender<Q> {
         }
     }
 
-    /// Closes the sending half. The server may continue to answer.
+    /// Closes the sending half. The server may continue to respond.
     pub(crate) fn finish(&mut self) {
         let _ = self.send.send_data(Bytes::new(), true);
     }
@@ -95,7 +95,7 @@ impl<A> Receiver<A> {
         self.origin.balancer.uses(&self.origin.connection)
     }
 
-    /// Ejects the endpoint because of missing or wrong answers, if there are others to use.
+    /// Ejects the endpoint because of missing or wrong responses, if there are others to use.
     pub(crate) fn eject_endpoint(&self) {
         if self.origin.balancer.endpoints() > 1 {
             self.origin.balancer.eject(&self.origin.connection);

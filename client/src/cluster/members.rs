@@ -78,7 +78,7 @@ impl Client {
         Ok(Members::new(answer.header, answer.members))
     }
 
-    /// Lists the members as known to the member that answers. The list may be outdated. It works without a leader.
+    /// Lists the members as known to the member that responds. The list may be outdated. It works without a leader.
     ///
     /// # Errors
     /// See [`Client::range`].
@@ -142,7 +142,7 @@ impl Client {
     ///
     /// # Errors
     /// `NotFound`; `FailedPrecondition`: the member already has a vote, or has not caught up with the leader. Their
-    /// outcome is `Unknown`, because a follower of etcd repeats a promotion whose answer it lost. See
+    /// outcome is `Unknown`, because a follower of etcd repeats a promotion whose response it lost. See
     /// [`Client::add_member`] for the rest.
     pub async fn promote_member(&self, id: u64) -> Result<Members> {
         let request = MemberPromoteRequest { id };

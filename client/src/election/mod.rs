@@ -78,7 +78,7 @@ impl Election {
     pub async fn campaign(&self, value: impl Into<Bytes>) -> Result<Leadership> {
         let won = self.acquire(value.into(), WhenHeld::Wait).await?;
         won.ok_or_else(|| {
-            Error::invalid_response("a waiting candidate was answered without the leadership")
+            Error::invalid_response("a waiting candidate returned without the leadership")
         })
     }
 
@@ -153,7 +153,7 @@ impl Leadership {
     /// Resigns, so that the next candidate becomes leader.
     ///
     /// # Errors
-    /// `LockLost`: this candidate was not the leader any more. `DeadlineExceeded`: no answer yet; resigning continues
+    /// `LockLost`: this candidate was not the leader any more. `DeadlineExceeded`: no response yet; resigning continues
     /// in the background.
     pub async fn resign(&self) -> Result<()> {
         self.0.release().await

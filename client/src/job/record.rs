@@ -47,7 +47,7 @@ pub(super) struct Record {
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobResult {
-    /// The exit code of the program; 0 for success.
+    /// The exit code of the application; 0 for success.
     pub exit_code: i32,
     /// How long it took, in whole milliseconds.
     #[serde(

@@ -55,12 +55,12 @@ impl JobRun {
         self.session.handle().run(watch);
     }
 
-    /// Whether this process still has the job to itself, judged by the local clock. Makes no call to the server.
+    /// Whether this process still has the job to itself, according to the local clock. Makes no call to the server.
     pub fn held(&self) -> bool {
         self.state().loss().is_none()
     }
 
-    /// The state of the run now, judged by the local clock. Makes no call to the server.
+    /// The state of the run now, according to the local clock. Makes no call to the server.
     pub fn state(&self) -> SessionState {
         self.tenure.state()
     }
@@ -77,7 +77,7 @@ impl JobRun {
     }
 
     /// Records the result: the exit code, 0 for success, and the end of the output. Waits up to a minute for a server
-    /// that does not answer.
+    /// that does not respond.
     ///
     /// # Errors
     /// `LockLost`: the process was cut off from the servers for longer than the TTL, and another run has begun since.

@@ -42,7 +42,7 @@ impl Tick {
         Tick(Source::Fired { time, offset })
     }
 
-    /// The tick at exactly `time`, for a scheduler that tells when a run was due. It suits any schedule.
+    /// The tick at exactly `time`, for a scheduler that reports when a run was due. It suits any schedule.
     pub fn scheduled(time: SystemTime) -> Tick {
         Tick(Source::Scheduled(time))
     }

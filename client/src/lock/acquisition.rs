@@ -31,8 +31,8 @@ use crate::session::task::{SessionHandle, session_lost};
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 
-/// How long after its time limit an acquisition waits for the cluster's answer. It is enough for the election of a new
-/// leader, and lets a short limit succeed on a slow cluster.
+/// How long after its time limit an acquisition waits for the cluster's response. It is enough for the election of a
+/// new leader, and lets a short limit succeed on a slow cluster.
 const OVERTIME: Duration = Duration::from_secs(3);
 
 /// What to do when the lock is held.
@@ -84,7 +84,7 @@ pub(crate) async fn acquire(
     Err(Error {
         kind: Kind::Unavailable,
         code: Code::Unavailable,
-        message: format!("cannot tell whether the lock is free: {}", cause.message),
+        message: format!("cannot determine whether the lock is free: {}", cause.message),
         ..cause
     })
 }

@@ -29,7 +29,7 @@ const MAX_OPS: usize = 127;
 /// [`Guard::put`] and [`Guard::txn`] write only while it is held. Afterwards they fail with `LockLost` and write
 /// nothing, even if this process has not noticed the loss.
 ///
-/// [`Guard::held`] and [`Guard::lost`] tell the process about a loss in time as long as it runs. A process that is
+/// [`Guard::held`] and [`Guard::lost`] notify the process of a loss in time as long as it runs. A process that is
 /// paused between checking `held` and writing to another system may still write too late. Protect such writes with
 /// [`Guard::fencing_token`].
 ///
@@ -54,7 +54,7 @@ impl Guard {
         &self.entry
     }
 
-    /// Tells the guard when its key is deleted or taken away. The future ends with the guard.
+    /// Notifies the guard when its key is deleted or taken away. The future ends with the guard.
     pub(super) fn watch_key(&self) -> impl Future<Output = ()> + Send + use<> {
         let created = self.entry.create_revision;
         let judge = move |kv: &KeyValue| {
@@ -90,12 +90,12 @@ impl Guard {
         self.entry.owner()
     }
 
-    /// Whether the lock is held now, judged by the local clock. Makes no call to the server.
+    /// Whether the lock is held now, according to the local clock. Makes no call to the server.
     pub fn held(&self) -> bool {
         self.state().loss().is_none()
     }
 
-    /// The state of the lock now, judged by the local clock. Makes no call to the server.
+    /// The state of the lock now, according to the local clock. Makes no call to the server.
     pub fn state(&self) -> SessionState {
         self.tenure.state()
     }
@@ -190,7 +190,7 @@ impl Guard {
         }
     }
 
-    /// Releases the lock and waits for the answer until the deadline. After that the release continues in the
+    /// Releases the lock and waits for the response until the deadline. After that the release continues in the
     /// background.
     pub(crate) async fn release(&self) -> Result<()> {
         let loss = self.state().loss();

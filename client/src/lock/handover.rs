@@ -119,10 +119,11 @@ impl Handover {
         self.grace
     }
 
-    /// Waits until the holder has let go or its time is up. If the holder's session ends first, it hands over then.
+    /// Waits until the holder has released it or its time is up. If the holder's session ends first, it hands over
+    /// then.
     ///
     /// # Errors
-    /// The server refused a request, or has not answered for 30 seconds. The handover continues.
+    /// The server refused a request, or has not responded for 30 seconds. The handover continues.
     pub async fn wait(&self) -> Result<()> {
         let mut answered = Instant::now();
         loop {

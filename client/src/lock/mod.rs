@@ -1,8 +1,8 @@
 //! Locks that detect their loss. `acquisition` adds a key to the lock's queue and waits for its turn, `queue_entry` is
 //! that key, `value` is what it stores, and `guard` is what the holder gets. `queue_watch` reports the deletions in a
 //! queue, and `turn` derives the owner from them. `wait` waits for a single change. An election uses the same queue, with
-//! its candidates' values. `list` shows the queues. `tenure` tells a holder of its loss, and `handover` lets an operator
-//! take a lock away.
+//! its candidates' values. `list` shows the queues. `tenure` notifies a holder of its loss, and `handover` lets an
+//! operator take a lock away.
 
 pub(crate) mod acquisition;
 pub(crate) mod guard;
@@ -90,7 +90,7 @@ impl Lock {
         match self.acquire(WhenHeld::Wait).await? {
             Some(guard) => Ok(guard),
             None => Err(Error::invalid_response(
-                "a waiting request was answered without the lock",
+                "a waiting request returned without the lock",
             )),
         }
     }
@@ -107,10 +107,10 @@ impl Lock {
     }
 
     /// Waits for the lock for `limit`. Returns `None` only if the cluster then confirms that another client holds it.
-    /// That answer may take up to three more seconds.
+    /// That response may take up to three more seconds.
     ///
     /// # Errors
-    /// `Unavailable`: the cluster did not answer in time, so the lock may be free. Otherwise see [`Lock::lock`].
+    /// `Unavailable`: the cluster did not respond in time, so the lock may be free. Otherwise see [`Lock::lock`].
     pub async fn try_lock_for(&self, limit: Duration) -> Result<Option<LockGuard>> {
         self.acquire(WhenHeld::WaitFor(limit)).await
     }
@@ -148,7 +148,7 @@ impl LockGuard {
     /// Releases the lock, for all users of this guard. The key is removed only if it is still the guard's own.
     ///
     /// # Errors
-    /// `LockLost`: the lock was lost, taken away or released before. `DeadlineExceeded`: no answer yet; the release
+    /// `LockLost`: the lock was lost, taken away or released before. `DeadlineExceeded`: no response yet; the release
     /// continues in the background.
     pub async fn unlock(&self) -> Result<()> {
         self.0.release().await

@@ -1,5 +1,5 @@
-//! Tells a holder when its time is over: its session is lost, or its key is no longer its own. Guards and the runs of
-//! jobs both use it.
+//! Notifies a holder when its time is over: its session is lost, or its key is no longer its own. Guards and the runs
+//! of jobs both use it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -120,14 +120,14 @@ impl Tenure {
             Some(KeyChange::Gone(loss)) => {
                 tracing::warn!(
                     ?key,
-                    "a holder has lost its key, which was deleted or replaced"
+                    "a lock was lost: its key was deleted or replaced"
                 );
                 self.publish(loss, Some(Moment::now()));
             }
             Some(KeyChange::TakenAway { lease }) => {
                 tracing::warn!(
                     ?key,
-                    "a holder has lost its key, which an operator has released"
+                    "a lock was lost: an operator released it"
                 );
                 self.publish(Loss::Revoked, None);
                 let asked = Moment::now();

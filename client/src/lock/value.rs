@@ -1,6 +1,6 @@
 //! The value of a key in a lock's queue: which process created it, and how it shares the lock. Go's mutex leaves the
-//! value empty, and a candidate of an election puts its own text there. The key's lease tells whether an operator is
-//! taking the lock away.
+//! value empty, and a candidate of an election puts its own text there. The key's lease indicates whether an operator
+//! is taking the lock away.
 
 use std::num::NonZeroU32;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::client::Client;
 use crate::process::Process;
 
-/// The ids of the leases of handovers count from here. The page has the same number.
+/// The ids of the leases of handovers count from here. The web UI has the same number.
 const HANDOVER_LEASES: i64 = 0x7e1e_a5ed_0000_0000;
 
 /// The value, stored as JSON.

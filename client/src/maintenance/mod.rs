@@ -12,7 +12,7 @@ pub(crate) mod status;
 use crate::client::Client;
 use crate::options::CallOptions;
 
-/// Options for calls that a member can answer without a leader.
+/// Options for calls that a member can respond without a leader.
 fn without_leader(client: &Client) -> CallOptions {
     CallOptions {
         requires_leader: false,

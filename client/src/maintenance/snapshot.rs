@@ -182,7 +182,7 @@ enum Part {
     End,
 }
 
-/// Writes the parts to a temporary file beside `path`, and renames it when it is complete.
+/// Writes the parts to a temporary file alongside `path`, and renames it when it is complete.
 fn write(path: &Path, mut parts: mpsc::Receiver<Part>) -> Result<(u64, [u8; DIGEST_BYTES])> {
     let file_error = |error: io::Error| {
         let text = format!("{}: {error}", path.display());

@@ -126,5 +126,5 @@ impl RwLock {
 
 fn waited(acquired: Option<LockGuard>) -> Result<LockGuard> {
     acquired
-        .ok_or_else(|| Error::invalid_response("a waiting request was answered without the lock"))
+        .ok_or_else(|| Error::invalid_response("a waiting request returned without the lock"))
 }

@@ -69,7 +69,7 @@ impl Semaphore {
     pub async fn acquire(&self) -> Result<LockGuard> {
         let acquired = self.take(WhenHeld::Wait).await?;
         acquired.ok_or_else(|| {
-            Error::invalid_response("a waiting request was answered without a permit")
+            Error::invalid_response("a waiting request returned without a permit")
         })
     }
 

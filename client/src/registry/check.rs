@@ -1,5 +1,5 @@
-//! Health checks: runs a function of the program at intervals, and turns its results into a verdict. This file does not
-//! talk to the cluster.
+//! Health checks: runs a function of the application at intervals, and turns its results into a verdict. This file does
+//! not talk to the cluster.
 
 use std::convert::Infallible;
 use std::fmt;

@@ -8,7 +8,7 @@
 //!
 //! The first two are the form of Go's `naming/endpoints`, which ignores fields that it does not know. The third can lie
 //! below the prefix of a shorter service's name; Go skips it there, because its `Op` is not a number. It skips
-//! the marks of maintenance for the same reason.
+//! the maintenance marks for the same reason.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -24,7 +24,7 @@ use crate::process::{Process, from_unix_secs, unix_secs};
 
 /// What follows the service's name in the keys of failing endpoints.
 const FAILING: &[u8] = b"#failing";
-/// What follows the address in the key of an instance's mark of maintenance, and the `Op` of every mark.
+/// What follows the address in the key of an instance's maintenance mark, and the `Op` of every mark.
 pub(super) const MARK_SUFFIX: &[u8] = b"#maintenance";
 pub(super) const MARK_OP: &str = "maintenance";
 
@@ -60,7 +60,7 @@ pub struct CheckFailure {
     pub maintenance: bool,
 }
 
-/// The widest marks of maintenance that a registration follows by itself. Its values tell that to operators.
+/// The widest maintenance marks that a registration follows by itself. Its values tell that to operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Follows {
@@ -212,7 +212,7 @@ pub(super) fn key(service: &[u8], address: &str) -> Bytes {
     [&prefix(service), address.as_bytes()].concat().into()
 }
 
-/// Encodes a healthy endpoint as Go does, with the process that registers it. `sibling` tells apart the registrations
+/// Encodes a healthy endpoint as Go does, with the process that registers it. `sibling` distinguishes the registrations
 /// of one address that share a lease; the first has 0, which is not written.
 pub(super) fn encode(
     endpoint: &Endpoint,

@@ -17,7 +17,7 @@ pub(super) struct LazyWatch {
 }
 
 impl LazyWatch {
-    /// Sends nothing.
+    /// Sends no request.
     pub(super) fn new(keys: KeyRange) -> LazyWatch {
         LazyWatch {
             keys,

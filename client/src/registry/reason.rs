@@ -1,4 +1,4 @@
-//! Decides when the key that tells why an endpoint is failing must be written or deleted, and watches it while it is
+//! Decides when the key that reports why an endpoint is failing must be written or deleted, and watches it while it is
 //! stored. The claim sends the writes.
 
 use std::time::Duration;

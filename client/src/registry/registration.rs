@@ -209,11 +209,11 @@ impl Registration {
             })
     }
 
-    /// Ends the registration and its check, and waits for the cluster's answer until the deadline. After that the
+    /// Ends the registration and its check, and waits for the cluster's response until the deadline. After that the
     /// removal continues in the background. Other registrations of the same address remain.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: no answer yet. `PermissionDenied` and similar: the endpoint disappears when its session
+    /// `DeadlineExceeded`: no response yet. `PermissionDenied` and similar: the endpoint disappears when its session
     /// ends. `Closed`: the client was closed, or an earlier call has withdrawn the endpoint.
     pub async fn withdraw(&self) -> Result<()> {
         let is_first = self.keep.lock().take().is_some();

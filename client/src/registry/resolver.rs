@@ -176,7 +176,7 @@ impl Resolver {
         self.with_chooser(|chooser| chooser.pick(pick, Instant::now()).cloned())
     }
 
-    /// Reports that `address` did not answer. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
+    /// Reports that `address` did not respond. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
     /// registry does not change. It has no effect for an unknown address or on a closed resolver.
     pub fn report_failure(&self, address: &str) {
         let _ = self.with_chooser(|chooser| chooser.avoid(address, Instant::now()));

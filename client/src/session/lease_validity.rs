@@ -3,11 +3,11 @@
 //!
 //! ```text
 //!   sent         sent + ttl/2         sent + ttl - margin   sent + ttl
-//!    ├── Active ──────┼────── Suspect ─────┼─── Lost ───────────┼──►  the server may end the lease
+//!    ├── Active ──────┼────── Suspect ─────┼─── Lost ───────────┼──►  the server may expire the lease
 //! ```
 //!
-//! A renewal counts from the time it was sent. The server renews the lease some time later, so it always ends the lease
-//! after the client considers it lost.
+//! A renewal counts from the time it was sent. The server renews the lease some time later, so it always expires the
+//! lease after the client considers it lost.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(crate) struct LeaseValidity {
 }
 
 struct RenewalState {
-    /// When the latest answered renewal was sent.
+    /// When the latest confirmed renewal was sent.
     sent: Moment,
     ttl: Duration,
     /// When the renewing task should run next.
@@ -109,7 +109,7 @@ impl LeaseValidity {
         self.renewal.lock().ttl
     }
 
-    /// When the grant or the latest answered renewal was sent.
+    /// When the grant or the latest confirmed renewal was sent.
     pub(crate) fn counts_from(&self) -> Moment {
         self.renewal.lock().sent
     }
@@ -159,7 +159,7 @@ impl LeaseValidity {
         }
     }
 
-    /// Records an answered renewal that was sent at `sent`. It has no effect after a loss was published.
+    /// Records a confirmed renewal that was sent at `sent`. It has no effect after a loss was published.
     pub(crate) fn renewed(&self, sent: Moment, ttl: Duration, header: Header, now: Moment) {
         let mut renewal = self.renewal.lock();
         let sent = if failpoint!(DeadlineFromReceipt) {
@@ -239,7 +239,7 @@ impl LeaseValidity {
         self.publish_observed(renewal.evaluate(now))
     }
 
-    /// Publishes a state that the program did not ask for. A loss ends the renewals, so it is logged.
+    /// Publishes a state that the application did not ask for. A loss ends the renewals, so it is logged.
     fn publish_observed(&self, state: SessionState) -> SessionState {
         let was_valid = self.states.borrow().loss().is_none();
         if let Some(loss) = state.loss().filter(|_| was_valid) {

@@ -70,7 +70,7 @@ impl Session {
         self.handle.validity().ttl()
     }
 
-    /// The current state, judged by the local clock. Makes no call to the server.
+    /// The current state, according to the local clock. Makes no call to the server.
     pub fn state(&self) -> SessionState {
         self.handle.validity().state()
     }
@@ -81,7 +81,7 @@ impl Session {
     }
 
     /// Waits until the session is lost and returns the reason. Unless the process was paused, this happens before the
-    /// server ends the lease.
+    /// server expires the lease.
     pub async fn lost(&self) -> Loss {
         self.handle.validity().lost().await
     }
@@ -134,7 +134,7 @@ impl Client {
     /// Grants a lease of `ttl` and keeps it alive.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to answer. Otherwise see
+    /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to respond. Otherwise see
     /// [`Client::grant`].
     pub async fn session(&self, ttl: Duration) -> Result<Session> {
         let handle = self.start_session(ttl).await?;

@@ -43,7 +43,7 @@ impl Names {
 }
 
 impl Name {
-    /// Tells apart the names below one prefix; the first is 0.
+    /// Distinguishes the names below one prefix; the first is 0.
     pub(crate) fn number(&self) -> u32 {
         self.number
     }

@@ -128,12 +128,12 @@ struct LeaseEntry {
     validity: Arc<LeaseValidity>,
     /// When to send the next renewal.
     next: Moment,
-    /// The unanswered renewal. There is at most one, so an answer always belongs to it.
+    /// The unconfirmed renewal. There is at most one, so a response always belongs to it.
     pending: Option<PendingRenewal>,
 }
 
 impl LeaseEntry {
-    /// When the unanswered renewal makes the stream count as silent.
+    /// When the unconfirmed renewal makes the stream count as silent.
     fn silent_from(&self) -> Option<Moment> {
         Some(self.pending?.sent.after(self.validity.ttl() / 3))
     }
@@ -347,7 +347,7 @@ impl Task {
         }
     }
 
-    /// Schedules the unanswered renewals for the next stream.
+    /// Schedules the unconfirmed renewals for the next stream.
     fn reschedule_pending(&mut self, now: Moment) {
         for entry in self.leases.values_mut() {
             if entry.pending.take().is_some() {

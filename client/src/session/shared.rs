@@ -22,7 +22,7 @@ use crate::mutex::Mutex;
 use crate::options::CallOptions;
 
 /// How often a new session asks for a lease. The first request may have waited for a connection, the second for an
-/// election; a third late answer means that the TTL is too short for this cluster.
+/// election; a third late response means that the TTL is too short for this cluster.
 const GRANT_ATTEMPTS: u32 = 3;
 
 /// The sessions shared by all clones of a client. It holds no reference to a client, so it is dropped with the last
@@ -130,8 +130,8 @@ impl Sessions {
     }
 }
 
-/// Grants a lease, and returns it with the time from which it counts. That is the time of the request, so a late answer
-/// would leave the session suspect or lost from its start. Such a lease has no keys, and is left to expire.
+/// Grants a lease, and returns it with the time from which it counts. That is the time of the request, so a late
+/// response would leave the session suspect or lost from its start. Such a lease has no keys, and is left to expire.
 async fn fresh_lease(
     channel: &Channel,
     call: CallOptions,

@@ -18,7 +18,7 @@ pub enum SessionState {
 #[repr(i32)]
 #[non_exhaustive]
 pub enum Loss {
-    /// The server did not answer a renewal in time.
+    /// The server did not confirm a renewal in time.
     Expired = 1,
     /// The session was closed, its lease was revoked, or its lock was taken away or deleted.
     Revoked = 2,
@@ -45,7 +45,7 @@ impl SessionState {
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Loss::Expired => "no renewal was answered in time",
+            Loss::Expired => "the lease was not renewed in time",
             Loss::Revoked => "it was revoked",
             Loss::Forgotten => "the server no longer knows it",
             Loss::AuthFailed => "renewals were refused",

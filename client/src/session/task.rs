@@ -124,7 +124,7 @@ impl SessionHandle {
 
 /// The error for operations that need a lost session.
 pub(crate) fn session_lost(loss: Loss) -> Error {
-    let message = format!("the session is over: {loss}");
+    let message = format!("the session was lost: {loss}");
     Error::local(Kind::LeaseNotFound, Code::NotFound, message)
 }
 

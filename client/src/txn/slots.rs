@@ -60,7 +60,7 @@ pub(super) struct Slot {
 pub(super) struct SlotKey {
     pub(super) lease: i64,
     slot: u32,
-    /// The key certainly exists, unless the lease has ended.
+    /// The key certainly exists, unless the lease has expired.
     pub(super) exists: bool,
     pub(super) number: u64,
 }

@@ -169,7 +169,7 @@ impl Feed {
         self.state.lock().next_revision()
     }
 
-    /// The request that continues the watch under `watch_id`, and the reassembly for its answers.
+    /// The request that continues the watch under `watch_id`, and the reassembly for its responses.
     pub(super) fn request(&self, watch_id: i64) -> (WatchCreateRequest, Reassembler) {
         let state = self.state.lock();
         let request = WatchCreateRequest {
@@ -302,7 +302,7 @@ impl Feed {
         self.changed.notify_waiters();
     }
 
-    /// Ends the watch with an error. Buffered notices can still be taken.
+    /// Cancels the watch with an error. Buffered notices can still be taken.
     pub(super) fn end(&self, error: Error) {
         let mut state = self.state.lock();
         if !matches!(state.phase, Phase::Ended(_)) {
@@ -397,7 +397,7 @@ impl Feed {
         !std::mem::replace(&mut self.state.lock().interruption_reported, true)
     }
 
-    /// Ends the watch and drops its notices.
+    /// Cancels the watch and drops its notices.
     pub(super) fn cancel(&self) {
         let mut state = self.state.lock();
         state.phase = Phase::Ended(None);

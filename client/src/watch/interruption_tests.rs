@@ -26,7 +26,7 @@ enum Step {
     ReadLastPage,
 }
 
-/// A feed, the truth about its connection, and what its watcher was told.
+/// A feed, the truth about its connection, and what its watcher was notified.
 struct Model<'a> {
     history: &'a [Step],
     feed: Feed,

@@ -166,13 +166,13 @@ impl Watcher {
         Ok(Some(batch))
     }
 
-    /// Ends the watch and discards the notices that have not been read. Never waits.
+    /// Cancels the watch and discards the notices that have not been read. Never waits.
     pub fn cancel(&self) {
         self.feed.cancel();
         self.handle.notify(&self.feed);
     }
 
-    /// Asks the server for progress, if the watch has a dedicated stream. On a shared stream, etcd does not answer
+    /// Asks the server for progress, if the watch has a dedicated stream. On a shared stream, etcd does not respond
     /// while another watch begins above the store's revision.
     pub(crate) fn request_progress(&self) {
         self.handle.request_progress();

@@ -258,7 +258,7 @@ async fn an_outage_is_not_reported_as_a_lock_that_is_held() {
     .await;
     server.kill();
     waiting
-        .reports("cannot tell whether the lock is free")
+        .reports("cannot determine whether the lock is free")
         .await;
     assert_eq!(waiting.code().await, Some(1));
 }

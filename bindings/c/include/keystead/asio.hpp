@@ -3,7 +3,7 @@
 //
 //     const auto kv = co_await keystead::awaitable(client.async().get("greeting"));
 //
-// Include Asio first. This header uses Boost.Asio if the program has included that, and otherwise standalone Asio.
+// Include Asio first. This header uses Boost.Asio if the application has included that, and otherwise standalone Asio.
 #pragma once
 
 #include <keystead.hpp>

@@ -51,7 +51,7 @@ class BasicAuth {
 public:
     explicit BasicAuth(ks_client* client) : client_(client) {}
 
-    /// Turns authentication on. There must be a user `root` with the role `root`.
+    /// Enables authentication. There must be a user `root` with the role `root`.
     Returns<Face, Header> enable() const { return header(ks_auth_enable(client_)); }
     Returns<Face, Header> disable() const { return header(ks_auth_disable(client_)); }
     Returns<Face, AuthStatus> status() const {
@@ -92,7 +92,7 @@ public:
     Returns<Face, Header> grant_permission(const std::string& role, Access access, const Keys& keys) const {
         return header(ks_role_grant(client_, role.c_str(), static_cast<int>(access), keys.raw()));
     }
-    /// Takes the permission for exactly these keys from a role.
+    /// Revokes the permission for exactly these keys from a role.
     Returns<Face, Header> revoke_permission(const std::string& role, const Keys& keys) const {
         return header(ks_role_revoke(client_, role.c_str(), keys.raw()));
     }

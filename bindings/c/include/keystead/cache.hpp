@@ -19,7 +19,7 @@ enum class CacheNoticeKind {
     Changes = KS_CACHE_NOTICE_KIND_CHANGES,
 };
 
-/// What a cache tells.
+/// What a cache reports.
 struct CacheNotice {
     CacheNoticeKind kind = CacheNoticeKind::State;
     std::int64_t revision = 0;
@@ -47,7 +47,7 @@ class BasicCacheSubscription : public detail::View<ks_subscription> {
 public:
     using View::View;
 
-    /// Waits for the next notices and returns those that have arrived. Nothing after `cancel`. A call that is given up
+    /// Waits for the next notices and returns those that have arrived. Nothing after `cancel`. A cancelled call
     /// loses none.
     Returns<Face, std::optional<std::vector<CacheNotice>>> next_batch() const {
         return Face::run(ks_subscription_next(handle_, MAX_NOTICES), detail::optional_record<detail::cache_notices>);
@@ -63,7 +63,7 @@ class CacheSubscription : public detail::Stream<BasicCacheSubscription, CacheNot
 public:
     using Stream::Stream;
 
-    /// Ends the subscription and drops what was not read. Another thread may be reading; its loop ends.
+    /// Cancels the subscription and drops what was not read. Another thread may be reading; its loop ends.
     void cancel() {
         ks_subscription_cancel(handle_);
         cancelled_.set();
@@ -85,10 +85,10 @@ public:
         return detail::record<detail::cache_view>(detail::checked(ks_cache_range, handle_, keys.raw()));
     }
 
-    /// How far the cache is behind the server. Sends nothing.
+    /// How far the cache is behind the server. Sends no request.
     Lag lag() const { return detail::record<detail::lag>(detail::checked(ks_cache_lag, handle_)); }
 
-    /// Waits until the cache has every write that ended before this call. Returns its revision.
+    /// Waits until the cache has every write that completed before this call. Returns its revision.
     Returns<Face, std::int64_t> sync() const { return Face::run(ks_cache_sync(handle_), detail::number<std::int64_t>); }
 
     /// Waits until the cache has every write up to `revision`.

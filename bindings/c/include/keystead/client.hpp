@@ -22,7 +22,7 @@ struct ConnectOptions {
     bool from_env = false;
     std::string user{};
     std::string password{};
-    /// A PEM file with the authorities for the server's certificate. By default those of the system.
+    /// A PEM file with the certificate authorities for the server's certificate. By default those of the system.
     std::string ca{};
     /// A PEM file with the client's certificate, with `key`.
     std::string cert{};
@@ -46,7 +46,7 @@ struct ConnectOptions {
     std::vector<std::string> nameservers{};
     /// Connects with the first call instead of at once.
     bool lazy = false;
-    /// A folder with endpoints and certificates, for what is not given here. With it, no variable is read.
+    /// A directory with endpoints and certificates, for what is not given here. With it, no variable is read.
     std::string profile{};
 };
 
@@ -103,7 +103,7 @@ public:
         return Face::run(ks_range(handle_, keys.raw(), &raw), detail::record<detail::range_result>);
     }
 
-    /// Reads any number of keys in pages, all at one revision. Sends nothing before the first key is asked for.
+    /// Reads any number of keys in pages, all at one revision. Sends no request before the first key is asked for.
     Scan scan(const Keys& keys, const ScanOptions& options = {}) const {
         const ks_scan_options raw = options.raw();
         return Scan(detail::checked(ks_scan, handle_, keys.raw(), &raw));
@@ -130,7 +130,7 @@ public:
         return Face::run(ks_txn_run(handle_, detail::RawTxn(txn).get()), detail::record<detail::txn_result>);
     }
 
-    /// Drops the history before `revision`. With `physical` the call waits until the space is free.
+    /// Compacts the history before `revision`. With `physical` the call waits until the space is free.
     Returns<Face, Header> compact(std::int64_t revision, bool physical = false) const {
         return Face::run(ks_compact(handle_, revision, physical), detail::record<detail::header>);
     }
@@ -151,7 +151,7 @@ public:
         return Face::run(ks_session_open(handle_, ttl.count()), detail::object<Session>);
     }
 
-    /// Grants a lease of at least a second. It ends unless `keep_alive` renews it; a `session` does that by itself.
+    /// Grants a lease of at least a second. It expires unless `keep_alive` renews it; a `session` does that by itself.
     Returns<Face, Lease> lease(std::chrono::milliseconds ttl) const {
         return Face::run(ks_lease_grant(handle_, ttl.count()), detail::record<detail::lease>);
     }
@@ -166,7 +166,7 @@ public:
         return Face::run(ks_lease_time_to_live(handle_, lease, keys), detail::record<detail::lease_status>);
     }
 
-    /// Ends a lease and deletes the keys that are attached to it.
+    /// Revokes a lease and deletes the keys that are attached to it.
     Returns<Face, Header> revoke(std::int64_t lease) const {
         return Face::run(ks_lease_revoke(handle_, lease), detail::record<detail::header>);
     }

@@ -57,7 +57,7 @@ public:
         return Face::run(ks_member_update(client_, id, urls.data(), urls.size()), detail::record<detail::members>);
     }
 
-    /// Gives a learner a vote.
+    /// Promotes a learner to a voting member.
     Returns<Face, std::vector<Member>> promote_member(std::uint64_t id) const {
         return Face::run(ks_member_promote(client_, id), detail::record<detail::members>);
     }

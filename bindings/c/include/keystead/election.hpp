@@ -57,14 +57,14 @@ class BasicLeaderObserver : public detail::View<ks_observer> {
 public:
     using View::View;
 
-    /// Waits for the next change of leader or value; the first call returns the current leader. A call that is given up
+    /// Waits for the next change of leader or value; the first call returns the current leader. A cancelled call
     /// loses none.
     Returns<Face, LeaderEvent> next() const {
         return Face::run(ks_observe_next(handle_), detail::record<detail::leader_event>);
     }
 };
 
-/// Tells who leads.
+/// Reports the leader.
 class LeaderObserver : public detail::Owner<BasicLeaderObserver> {
 public:
     using Owner::Owner;
@@ -88,7 +88,7 @@ public:
         return Face::run(ks_leader(client_, detail::bytes(name_)), detail::optional_record<detail::key_value>);
     }
 
-    /// Observes who leads. Sends nothing.
+    /// Observes who leads. Sends no request.
     LeaderObserver observe() const {
         return LeaderObserver(detail::checked(ks_observe, client_, detail::bytes(name_)));
     }

@@ -7,8 +7,8 @@
 
 namespace keystead {
 
-/// What went wrong, so that a program knows what to do next. `ks_error_kind` in keystead.h explains each kind. Later
-/// versions may add some.
+/// What went wrong, so that an application knows what to do next. `ks_error_kind` in keystead.h explains each kind.
+/// Later versions may add some.
 enum class ErrorKind {
     Unavailable = KS_ERROR_KIND_UNAVAILABLE,
     DeadlineExceeded = KS_ERROR_KIND_DEADLINE_EXCEEDED,
@@ -65,7 +65,7 @@ public:
     /// The gRPC status code.
     int code() const noexcept { return error_->code; }
 
-    /// The endpoint that answered. Empty if none was reached.
+    /// The endpoint that responded. Empty if none was reached.
     std::string endpoint() const { return error_->endpoint; }
 
     /// Only for `ErrorKind::CompareFailed`: the key as it is now, if it exists.

@@ -18,7 +18,7 @@ public:
         return Tick(offset.count(), unix_ms(time), 0);
     }
 
-    /// The tick at exactly `time`, for a scheduler that tells when a run was due. It suits any schedule.
+    /// The tick at exactly `time`, for a scheduler that reports when a run was due. It suits any schedule.
     static Tick scheduled(std::chrono::system_clock::time_point time) { return Tick(0, 0, unix_ms(time)); }
 
     /// The tick for functions of keystead.h.
@@ -108,7 +108,7 @@ public:
     using View::View;
 
     State state() const { return static_cast<State>(ks_job_run_state(handle_)); }
-    /// Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+    /// Whether this process still has the run to itself, according to the local clock. Sends no request.
     bool held() const { return state() != State::Lost; }
 
     /// Waits until the run is lost or finished. After a loss another process may start the job, so stop its work.

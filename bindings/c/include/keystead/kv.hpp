@@ -22,7 +22,7 @@ struct RangeOptions {
     std::int64_t revision = 0;
     Sort sort_by = Sort::Key;
     bool descending = false;
-    /// Any member answers with what it knows, which may be old.
+    /// Any member responds with what it knows, which may be old.
     bool serializable = false;
     /// The result has no values.
     bool keys_only = false;
@@ -157,7 +157,7 @@ struct ScanOptions {
     std::int64_t page = 0;
     /// The keys have no values.
     bool keys_only = false;
-    /// Any member answers with what it knows, which may be old.
+    /// Any member responds with what it knows, which may be old.
     bool serializable = false;
 
     ks_scan_options raw() const {

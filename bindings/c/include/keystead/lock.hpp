@@ -9,7 +9,7 @@ namespace keystead {
 /// How a lock is taken.
 struct LockOptions {
     /// How long to wait until the lock is free. By default without a limit. After it the call fails with
-    /// `ErrorKind::LockTimeout`, or with `ErrorKind::Unavailable` if the cluster did not answer. Zero tries once.
+    /// `ErrorKind::LockTimeout`, or with `ErrorKind::Unavailable` if the cluster did not respond. Zero tries once.
     std::optional<std::chrono::milliseconds> timeout = std::nullopt;
     /// How long the lock outlives a holder that was killed, at least a second. By default ten seconds.
     std::chrono::milliseconds ttl{};
@@ -74,9 +74,9 @@ public:
     State state() const { return static_cast<State>(ks_guard_state(handle_)); }
     /// Why the lock was lost. Nothing while it is held.
     std::optional<Loss> loss() const { return detail::loss(ks_guard_loss(handle_)); }
-    /// Whether the lock is held, judged by the local clock. Sends nothing.
+    /// Whether the lock is held, according to the local clock. Sends no request.
     bool held() const { return state() != State::Lost; }
-    /// Throws `ErrorKind::LockLost`, with the reason, unless the lock is held. Sends nothing.
+    /// Throws `ErrorKind::LockLost`, with the reason, unless the lock is held. Sends no request.
     void check() const { detail::checked(ks_guard_check, handle_); }
 
     /// Writes one key if the lock is still held, which the server checks in the same step. Otherwise it writes nothing

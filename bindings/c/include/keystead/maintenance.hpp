@@ -99,7 +99,7 @@ class BasicMaintenance {
 public:
     explicit BasicMaintenance(ks_client* client) : client_(client) {}
 
-    /// Reads the status of the member that answers.
+    /// Reads the status of the member that responds.
     Returns<Face, Status> status() const {
         return Face::run(ks_member_status(client_), detail::record<detail::status>);
     }
@@ -125,7 +125,7 @@ public:
         return Face::run(call, detail::record<detail::alarms>);
     }
 
-    /// Gives the leadership to the member `target`. The leader must answer.
+    /// Transfers the Raft leadership to the member `target`. The leader must respond.
     Returns<Face, Header> move_leader(std::uint64_t target) const {
         return Face::run(ks_move_leader(client_, target), detail::record<detail::header>);
     }

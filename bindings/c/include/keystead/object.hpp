@@ -1,11 +1,11 @@
-// What all classes share: two faces, a handle of the C library, and results.
+// What all classes share: a blocking and an asynchronous interface, a handle of the C library, and results.
 #pragma once
 
 #include <keystead/call.hpp>
 
 namespace keystead {
 
-/// The face that waits for each call and returns its result.
+/// The interface that waits for each call and returns its result.
 struct Blocking {
     template <class T>
     using Returns = detail::Result<T>;
@@ -16,7 +16,7 @@ struct Blocking {
     }
 };
 
-/// The face that returns each `Call`.
+/// The interface that returns each `Call`.
 struct Async {
     template <class T>
     using Returns = Call<T>;
@@ -27,7 +27,7 @@ struct Async {
     }
 };
 
-/// What a method of a class with two faces returns: a `T`, or a `Call<T>`.
+/// What a method of a class with a blocking and an asynchronous interface returns: a `T`, or a `Call<T>`.
 template <class Face, class T>
 using Returns = typename Face::template Returns<T>;
 
@@ -89,7 +89,7 @@ protected:
     Raw* handle_;
 };
 
-/// The blocking face of a class, which frees the handle. `End` is what it does first, such as `ks_unlock`.
+/// The blocking interface of a class, which frees the handle. `End` is what it does first, such as `ks_unlock`.
 template <template <class> class Basic, auto End = nullptr>
 class Owner : public Basic<Blocking> {
 public:

@@ -33,7 +33,7 @@ private:
     std::string name_;
 };
 
-/// A queue by name, in the store. Each item goes to one taker. Go's `recipe.Queue` uses the same ones.
+/// A queue by name, in the store. Each item goes to one consumer. Go's `recipe.Queue` uses the same ones.
 template <class Face>
 class BasicQueue {
 public:

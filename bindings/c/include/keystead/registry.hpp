@@ -104,7 +104,7 @@ public:
 
     std::string key() const { return detail::record<detail::text>(detail::checked(ks_registration_key, handle_)); }
 
-    /// Whether the endpoint is registered, as far as this process knows. Sends nothing.
+    /// Whether the endpoint is registered, as far as this process knows. Sends no request.
     RegistrationStatus status() const {
         return detail::record<detail::registration_status>(detail::checked(ks_registration_look, handle_));
     }
@@ -116,7 +116,7 @@ public:
         return Face::run(ks_registration_changed(handle_, &raw), detail::record<detail::registration_status>);
     }
 
-    /// The state, as far as this process knows. Sends nothing.
+    /// The state, as far as this process knows. Sends no request.
     RegistrationState state() const { return static_cast<RegistrationState>(ks_registration_state(handle_)); }
 
     /// Waits until the state differs from `seen`.
@@ -125,7 +125,7 @@ public:
         return Face::run(call, detail::number<RegistrationState>);
     }
 
-    /// Why the check fails. Nothing while the endpoint counts as healthy. Sends nothing.
+    /// Why the check fails. Nothing while the endpoint counts as healthy. Sends no request.
     std::optional<CheckFailure> failure() const {
         return detail::optional_record<detail::check_failure>(detail::checked(ks_registration_failure, handle_));
     }
@@ -168,7 +168,8 @@ public:
         return detail::optional_record<detail::endpoint>(picked);
     }
 
-    /// Reports that an address did not answer, so that `pick` of this resolver avoids it for a while. Sends nothing.
+    /// Reports that an address did not respond, so that `pick` of this resolver avoids it for a while. Sends no
+    /// request.
     void report_failure(const std::string& address) const {
         detail::checked(ks_resolver_report_failure, handle_, address.c_str());
     }
@@ -182,7 +183,7 @@ public:
         return Face::run(ks_resolver_changed(handle_, &all), detail::record<detail::endpoints>);
     }
 
-    /// Waits until the resolver knows every registration that ended before this call. Returns its revision.
+    /// Waits until the resolver knows every registration that completed before this call. Returns its revision.
     Returns<Face, std::int64_t> sync() const {
         return Face::run(ks_resolver_sync(handle_), detail::number<std::int64_t>);
     }

@@ -5,7 +5,7 @@
 
 namespace keystead {
 
-/// The state of a session, a lock or a leadership, judged by the local clock.
+/// The state of a session, a lock or a leadership, according to the local clock.
 enum class State {
     /// The lease was renewed recently.
     Active = KS_STATE_ACTIVE,
@@ -16,7 +16,7 @@ enum class State {
 
 /// Why a session, a lock or a leadership was lost.
 enum class Loss {
-    /// The server answered no renewal before the lease ran out.
+    /// The server confirmed no renewal before the lease ran out.
     Expired = KS_LOSS_EXPIRED,
     /// It was closed here, or a client revoked the lease or deleted the key.
     Revoked = KS_LOSS_REVOKED,
@@ -94,7 +94,7 @@ public:
     /// Waits until the session is lost.
     Returns<Face, Loss> lost() const { return Face::run(ks_session_lost(handle_), detail::number<Loss>); }
 
-    /// Ends the session and deletes its keys.
+    /// Closes the session and deletes its keys.
     Returns<Face, void> close() const { return Face::run(ks_session_close(handle_), detail::nothing); }
 };
 

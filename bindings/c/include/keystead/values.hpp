@@ -15,10 +15,10 @@
 
 namespace keystead {
 
-/// Where an answer comes from.
+/// The member and revision of a response.
 struct Header {
     std::uint64_t cluster_id = 0;
-    /// The member that answered.
+    /// The member that responded.
     std::uint64_t member_id = 0;
     /// The store's revision. For a write, its own revision.
     std::int64_t revision = 0;

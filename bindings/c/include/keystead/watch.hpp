@@ -31,7 +31,7 @@ struct WatchOptions {
     OnGap on_gap = OnGap::Reset;
     /// How many keys the watch may remember for `OnGap::Diff`. By default a million.
     std::uint32_t max_keys = 0;
-    /// How many bytes of notices may wait for the program before the server is asked to stop for a while.
+    /// How many bytes of notices may wait for the application before the server is asked to stop for a while.
     std::size_t buffer_bytes = 0;
 
     ks_watch_options raw() const {
@@ -75,8 +75,8 @@ enum class NoticeKind {
     Disconnected = KS_NOTICE_KIND_DISCONNECTED,
     /// The watch is connected again and has missed nothing.
     Resumed = KS_NOTICE_KIND_RESUMED,
-    /// `kvs` has a page of the current keys. A program that keeps a copy clears it at page 0 and adds the keys of each
-    /// page.
+    /// `kvs` has a page of the current keys. An application that keeps a copy clears it at page 0 and adds the keys of
+    /// each page.
     Reset = KS_NOTICE_KIND_RESET,
     /// `events` has the difference between what was delivered before and the current keys.
     Diff = KS_NOTICE_KIND_DIFF,
@@ -92,7 +92,7 @@ enum class ResetCause {
     Restored = KS_RESET_CAUSE_RESTORED,
 };
 
-/// What a watch tells.
+/// What a watch reports.
 struct Notice {
     NoticeKind kind = NoticeKind::Events;
     std::int64_t revision = 0;
@@ -114,7 +114,7 @@ struct Lag {
     std::int64_t revision = 0;
     /// The age of that knowledge.
     std::chrono::milliseconds staleness{};
-    /// The size of the notices that wait for the program.
+    /// The size of the notices that wait for the application.
     std::size_t buffered_bytes = 0;
     bool connected = false;
 };
@@ -155,13 +155,13 @@ class BasicWatch : public detail::View<ks_watcher> {
 public:
     using View::View;
 
-    /// Waits for the next notices and returns those that have arrived. Nothing after `cancel`. A call that is given up
+    /// Waits for the next notices and returns those that have arrived. Nothing after `cancel`. A cancelled call
     /// loses none.
     Returns<Face, std::optional<std::vector<Notice>>> next_batch() const {
         return Face::run(ks_watch_next(handle_, MAX_CHANGES), detail::notices);
     }
 
-    /// How far the watch is behind the server. Sends nothing.
+    /// How far the watch is behind the server. Sends no request.
     Lag lag() const { return detail::record<detail::lag>(detail::checked(ks_watch_lag, handle_)); }
 
 private:
@@ -170,7 +170,7 @@ private:
 };
 
 /// A running watch: an input range of `Notice`. It survives lost connections and misses nothing: what it cannot
-/// deliver, it tells. Its destructor ends it.
+/// deliver, it reports. Its destructor ends it.
 class [[nodiscard]] Watch : public detail::Stream<BasicWatch, Notice> {
 public:
     /// The single changes of a watch: an input range of `Event`.
@@ -196,7 +196,7 @@ public:
     /// `NoticeKind::Reset`.
     Events events() & { return Events(*this); }
 
-    /// Ends the watch and drops what was not read. Another thread may be reading; its loop ends.
+    /// Cancels the watch and drops what was not read. Another thread may be reading; its loop ends.
     void cancel() {
         ks_watch_cancel(handle_);
         cancelled_.set();

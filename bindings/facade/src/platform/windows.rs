@@ -1,6 +1,6 @@
 //! The bindings' system calls on Windows, which has no `fork`, no signal masks and no cancellation of threads.
 //!
-//! Its exit differs most. `exit` runs the handlers that the program's C runtime knows. Then Windows ends all other threads wherever they
+//! Its exit differs most. `exit` runs the handlers that the application's C runtime knows. Then Windows ends all other threads wherever they
 //! are, and only afterwards runs the `atexit` handlers of DLLs, which is too late to revoke a lease.
 
 use std::ffi::{CStr, c_int};
@@ -12,7 +12,7 @@ use windows_sys::Win32::System::LibraryLoader::{
     GetModuleHandleExA, GetProcAddress, LoadLibraryA,
 };
 
-/// The shared C runtimes, each with the function that adds an exit handler of the program.
+/// The shared C runtimes, each with the function that adds an exit handler of the application.
 const C_RUNTIMES: [(&CStr, &CStr); 3] = [
     (c"ucrtbase.dll", c"_crt_atexit"),
     (c"ucrtbased.dll", c"_crt_atexit"),
@@ -20,7 +20,7 @@ const C_RUNTIMES: [(&CStr, &CStr); 3] = [
 ];
 
 /// Runs `handler` when the process exits normally, before the handlers that were registered earlier, and keeps this library loaded until
-/// then. It does not run if the program has a static C runtime or calls `ExitProcess` itself.
+/// then. It does not run if the application has a static C runtime or calls `ExitProcess` itself.
 ///
 /// A process may have several C runtimes, so `handler` may run a second time, when [`exit_has_ended_threads`].
 pub fn at_exit(handler: extern "C" fn()) {

@@ -1,4 +1,4 @@
-"""Threads and tasks that run the program's callbacks. None of them fails without a log record."""
+"""Threads and tasks that run the application's callbacks. None of them fails without a log record."""
 
 import asyncio
 import contextlib
@@ -57,7 +57,7 @@ def check_callback(callback: Any, *, may_be_async: bool) -> None:
 
 
 def call(callback: Callable[..., object], *args: object) -> None:
-    """Calls a function of the program, and logs its exception."""
+    """Calls a function of the application, and logs its exception."""
     with logging_failure(_raised(callback)):
         callback(*args)
 

@@ -1,7 +1,7 @@
-"""Tells which block of the program a call belongs to, by its stack. A thread or a task does not tell: frameworks begin a
-block on one and end it on another, and run other requests on the same thread in between.
+"""Tells which block of the application a call belongs to, by its stack. A thread or a task does not tell: frameworks
+begin a block on one and end it on another, and run other requests on the same thread in between.
 
-Nothing here keeps a frame, because that would keep the program's local variables alive.
+Nothing here keeps a frame, because that would keep the application's local variables alive.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ _ENTERING = ("__enter__", "__aenter__")
 
 
 class Place(NamedTuple):
-    """A line of the program."""
+    """A line of the application."""
 
     file: str
     line: int
@@ -49,7 +49,7 @@ def scheduler() -> int:
 
 
 class Site:
-    """Where the program calls the client right now."""
+    """Where the application calls the client right now."""
 
     __slots__ = ("_calls", "place", "runner", "scheduler")
 
@@ -89,7 +89,7 @@ class Site:
 
 
 def _frames() -> Iterator[FrameType]:
-    """The program's frames, innermost first. In a task they end below the event loop, which all tasks share."""
+    """The application's frames, innermost first. In a task they end below the event loop, which all tasks share."""
     frame: FrameType | None = sys._getframe(1)
     in_task = False
     while frame is not None:
@@ -119,7 +119,7 @@ def _has_gone_on(code: CodeType, before: int, now: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Block(Generic[_T]):
-    """An open block. It is `scoped` if it is a `with` block, and not if the program must end it with a call."""
+    """An open block. It is `scoped` if it is a `with` block, and not if the application must end it with a call."""
 
     site: Site
     acquired: _T

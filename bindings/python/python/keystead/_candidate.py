@@ -35,7 +35,7 @@ class CandidateVerbs:
 
     @property
     def leads(self) -> bool:
-        """Whether this candidate leads now, judged by the local clock. Sends nothing."""
+        """Whether this candidate leads now, according to the local clock. Sends no request."""
         return (leadership := self._leadership) is not None and leadership.held
 
     @contextlib.contextmanager

@@ -1,5 +1,5 @@
-"""Health checks, and the loops that run a check's function. The I/O thread keeps the time and waits for the answer, so
-a check also fails if its loop never gets a turn.
+"""Health checks, and the loops that run a check's function. The I/O thread keeps the time and waits for the response,
+so a check also fails if its loop never gets a turn.
 """
 
 import asyncio

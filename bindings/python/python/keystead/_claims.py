@@ -24,8 +24,8 @@ class Demand(NamedTuple):
 
 
 class Claim:
-    """Records that a function of the program holds a lock. `in_block` is true if that function must also release it,
-    and `scoped` if a `with` statement does. A claim ends with its guard.
+    """Records that a function of the application holds a lock. `in_block` is true if that function must also release
+    it, and `scoped` if a `with` statement does. A claim ends with its guard.
     """
 
     __slots__ = ("__weakref__", "_peers", "_reference", "in_block", "native", "scoped", "site", "units")
@@ -77,7 +77,7 @@ class Suspicion:
 
 def suspect(demand: Demand, *, blocking: bool) -> Suspicion | None:
     """Checks whether the caller's own claims keep a lock from it. A `blocking` caller also keeps the other tasks of its
-    event loop from ending their blocks. Sends nothing.
+    event loop from ending their blocks. Sends no request.
     """
     # Another thread may withdraw a claim. Without the GIL, copying a set is atomic and iterating over it is not.
     claims = [claim for reference in _claims.get(_key(demand, scheduler()), set()).copy() if (claim := reference())]

@@ -1,4 +1,4 @@
-"""The two clients, for threads and for asyncio: how each connects, ends, and runs functions of the program."""
+"""The two clients, for threads and for asyncio: how each connects, ends, and runs functions of the application."""
 
 from __future__ import annotations
 
@@ -66,11 +66,11 @@ class Client(ClientVerbs, Blocking):
         files, which are read again for every new connection. `namespace` is prepended to every key. `deadline` (10 s)
         limits a call, including its retries. `requires_leader` (true) makes members without a leader refuse calls.
         `dial_timeout` (2 s) limits the connection attempt to one endpoint. `sync_interval` is how often the client
-        reads new endpoints from the members. `profile` is a folder with endpoints and certificates, which supplies the
-        options that are not given here. Without it and with `from_env=True`, KEYSTEAD_PROFILE and the variables of
-        etcdctl, such as ETCDCTL_ENDPOINTS, supply them.
+        reads new endpoints from the members. `profile` is a directory with endpoints and certificates, which supplies
+        the options that are not given here. Without it and with `from_env=True`, KEYSTEAD_PROFILE and the environment
+        variables of etcdctl, such as ETCDCTL_ENDPOINTS, supply them.
 
-        Raises `Unavailable` if no endpoint answered, `InvalidArgument` if an endpoint is not a valid URL.
+        Raises `Unavailable` if no endpoint responded, `InvalidArgument` if an endpoint is not a valid URL.
         """
         call = self._opening(
             endpoints,

@@ -194,7 +194,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
 
     @pickled_as_call
     def rwlock(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> RwLock:
-        """A reader-writer lock. Sends nothing yet. `ttl` and `session` are as in `lock`.
+        """A reader-writer lock. Sends no request yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.rwlock("locks/table").write(timeout="5s") as guard:
         ...     guard.put("table", "written by the lock holder")
@@ -208,7 +208,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
     def semaphore(
         self, name: Data, permits: int, *, ttl: Length | None = None, session: Session | None = None
     ) -> Semaphore:
-        """A semaphore. Sends nothing yet. `ttl` and `session` are as in `lock`.
+        """A semaphore. Sends no request yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.semaphore("downloads", 3).acquire(timeout="1m"):
         ...     print("one of three")
@@ -221,7 +221,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
 
     @pickled_as_call
     def barrier(self, name: Data) -> Barrier:
-        """A barrier. Sends nothing yet.
+        """A barrier. Sends no request yet.
 
         >>> client.barrier("deployment").wait(timeout="10m")
 
@@ -231,7 +231,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
 
     @pickled_as_call
     def queue(self, name: Data) -> Queue:
-        """A queue. Sends nothing yet.
+        """A queue. Sends no request yet.
 
         >>> client.queue("jobs").enqueue("job 1")
         >>> client.queue("jobs").dequeue(timeout="10s")
@@ -245,7 +245,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
 
     @pickled_as_call
     def election(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Election:
-        """An election. Sends nothing yet. `ttl` and `session` are as in `lock`.
+        """An election. Sends no request yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.election("elections/scheduler").campaign("10.0.0.1:8080") as leadership:
         ...     leadership.put("plan", "written by the leader")

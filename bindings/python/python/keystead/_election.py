@@ -149,7 +149,7 @@ class Election(ElectionVerbs, Blocking):
         ...     while not stop.wait(10):
         ...         leadership.put("plan", "written by the leader")
         >>> with client.election("elections/scheduler").lead("10.0.0.1:8080", plan):
-        ...     print("the program's other work")
+        ...     print("the application's other work")
         """
         _background.check_callback(function, may_be_async=False)
         return self._candidate(Candidate, value, function)
@@ -172,7 +172,7 @@ class AsyncElection(ElectionVerbs, OnLoop):
         ...     await leadership.put("plan", "written by the leader")
         ...     await leadership.lost()
         >>> async with client.election("elections/scheduler").lead("10.0.0.1:8080", plan):
-        ...     print("the program's other work")
+        ...     print("the application's other work")
         """
         _background.check_callback(function, may_be_async=True)
         return self._candidate(AsyncCandidate, value, function)

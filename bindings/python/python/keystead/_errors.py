@@ -148,7 +148,7 @@ class Internal(KeysteadError):
 
 
 class DroppedWarning(RuntimeWarning):
-    """A lock, leadership, session or registration was released because the program kept no reference to it. The
+    """A lock, leadership, session or registration was released because the application kept no reference to it. The
     warning names the line that acquired it.
     """
 

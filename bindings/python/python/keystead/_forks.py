@@ -1,7 +1,7 @@
 """Lets the modules of this package reset their state in a forked child.
 
-A program that forks in C, such as uWSGI, runs none of Python's hooks. So the native half counts the forks, and every
-call looks at that number first.
+An application that forks in C, such as uWSGI, runs none of Python's hooks. So the native half counts the forks, and
+every call looks at that number first.
 """
 
 import os

@@ -1,6 +1,6 @@
 """Waits for native calls under gevent and eventlet, where a blocked thread would stop all its green threads.
 
-Neither library is imported unless the program uses it. A thread without a hub has no green threads, and blocks.
+Neither library is imported unless the application uses it. A thread without a hub has no green threads, and blocks.
 """
 
 import os

@@ -58,16 +58,16 @@ class GuardVerbs(Kept):
 
     @property
     def state(self) -> State:
-        """Whether it is held now, judged by the local clock: a `State`. Sends nothing."""
+        """Whether it is held now, according to the local clock: a `State`. Sends no request."""
         return State(*self._native.state)
 
     @property
     def held(self) -> bool:
-        """Whether it is held now, judged by the local clock. Sends nothing."""
+        """Whether it is held now, according to the local clock. Sends no request."""
         return self.state.name != "lost"
 
     def check(self) -> None:
-        """Raises `LockLost` if it is no longer held, judged by the local clock. Sends nothing."""
+        """Raises `LockLost` if it is no longer held, according to the local clock. Sends no request."""
         self._native.check()
 
     def lost(self, timeout: Length | None = None) -> Returns[str]:

@@ -91,8 +91,8 @@ class JobRun:
 
     @property
     def held(self) -> bool:
-        """Whether this process still has the run to itself, judged by the local clock. Sends nothing. Once it is false,
-        another process may start the job, so stop its work.
+        """Whether this process still has the run to itself, according to the local clock. Sends no request. Once it is
+        false, another process may start the job, so stop its work.
         """
         return (native := self._native) is not None and native.state[0] != "lost"
 

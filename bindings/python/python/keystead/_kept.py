@@ -1,4 +1,4 @@
-"""Warns when the program drops a lock, leadership, session or registration that it has not released."""
+"""Warns when the application drops a lock, leadership, session or registration that it has not released."""
 
 import sys
 import warnings
@@ -8,7 +8,7 @@ from ._errors import DroppedWarning
 
 
 class Kept:
-    """Something that lasts only while the program keeps a reference to it."""
+    """Something that lasts only while the application keeps a reference to it."""
 
     # Where it was acquired. None once dropping it is no mistake.
     _place: Place | None = None

@@ -28,7 +28,8 @@ class LockVerbs(Taking, PickledAsCall):
     and etcdctl's `lock` of the same name.
 
     Entering it as a context manager takes the lock and returns its guard. It raises `LockTimeout` if another client
-    still held the lock after the timeout, and `Unavailable` if the cluster did not answer; the block then does not run.
+    still held the lock after the timeout, and `Unavailable` if the cluster did not respond; the block then does not
+    run.
     In asyncio the body is cancelled when the lock is lost. As a decorator it holds the lock during each call of the
     function.
 
@@ -61,7 +62,7 @@ class LockVerbs(Taking, PickledAsCall):
 
     def owned(self) -> bool:
         """Whether the calling thread or task has taken the lock through this object, with `acquire` or in a block, and
-        still holds it. Judged by the local clock; sends nothing.
+        still holds it. According to the local clock; sends nothing.
         """
         return (guard := self._holds.own()) is not None and guard.held
 
@@ -110,7 +111,7 @@ class LockVerbs(Taking, PickledAsCall):
         return self._lock(0)
 
     def _discard(self, site, guard):
-        """Undoes an acquisition that was interrupted before the program got the lock."""
+        """Undoes an acquisition that was interrupted before the application got the lock."""
         guard._let_go()
         self._holds.discard(site)
 

@@ -62,7 +62,7 @@ def end() -> None:
 
 
 def failure(message: str, error: BaseException) -> None:
-    """Logs an exception that no caller can get. In a program that has not set up logging, it goes to stderr."""
+    """Logs an exception that no caller can get. In an application that has not set up logging, it goes to stderr."""
     logger.error(message, exc_info=error)
     if all(isinstance(handler, logging.NullHandler) for handler in logger.handlers + logging.root.handlers):
         print(f"keystead: {message}\n", *traceback.format_exception(error), sep="", end="", file=sys.stderr)

@@ -103,11 +103,11 @@ class AuthVerbs:
         self._client = client
 
     def enable(self) -> Returns[Header]:
-        """Turns authentication on. A user root with the role root must exist."""
+        """Enables authentication. A user root with the role root must exist."""
         return self._run(self._client.enable_auth())
 
     def disable(self) -> Returns[Header]:
-        """Turns authentication off."""
+        """Disables authentication."""
         return self._run(self._client.disable_auth())
 
     def status(self) -> Returns[AuthStatus]:
@@ -137,11 +137,11 @@ class AuthVerbs:
         return self._run(self._client.change_password(name, password))
 
     def grant_role(self, user: str, role: str) -> Returns[Header]:
-        """Gives a role to a user. Raises `NotFound`."""
+        """Grants a role to a user. Raises `NotFound`."""
         return self._run(self._client.grant_role(user, role))
 
     def revoke_role(self, user: str, role: str) -> Returns[Header]:
-        """Takes a role from a user. Raises `NotFound`, or `FailedPrecondition` if the user does not have the role."""
+        """Revokes a role from a user. Raises `NotFound`, or `FailedPrecondition` if the user does not have the role."""
         return self._run(self._client.revoke_role(user, role))
 
     def add_role(self, name: str) -> Returns[Header]:

@@ -143,18 +143,21 @@ class ResolverVerbs(Reopened):
     """
 
     def endpoints(self) -> list[Endpoint]:
-        """All healthy endpoints, in the order of their keys: a list of `Endpoint`. Sends nothing."""
+        """All healthy endpoints, in the order of their keys: a list of `Endpoint`. Sends no request."""
         return endpoints(self._native.endpoints())
 
     def pick(self, how: Literal["round_robin", "random", "weighted"] = "round_robin") -> Endpoint | None:
         """Picks one endpoint: in turn, at random, or at random in proportion to the "weight" in its metadata. It avoids
-        reported addresses and other zones while there is a choice. Returns None if none is registered. Sends nothing.
+        reported addresses and other zones while there is a choice. Returns None if none is registered. Sends no
+        request.
         """
         picked = self._native.pick(how)
         return None if picked is None else endpoint(picked)
 
     def report_failure(self, address: str | Endpoint) -> None:
-        """Reports that an address did not answer, so that `pick` of this resolver avoids it for a while. Sends nothing."""
+        """Reports that an address did not respond, so that `pick` of this resolver avoids it for a while. Sends no
+        request.
+        """
         self._native.report_failure(address.address if isinstance(address, Endpoint) else address)
 
     def changed(self, seen: Sequence[Endpoint]) -> Returns[list[Endpoint]]:

@@ -42,7 +42,7 @@ class SessionVerbs(Kept):
 
     @property
     def state(self) -> State:
-        """Whether the lease is valid now, judged by the local clock: a `State`. Sends nothing."""
+        """Whether the lease is valid now, according to the local clock: a `State`. Sends no request."""
         return State(*self._native.state)
 
     @property
@@ -63,7 +63,7 @@ class SessionVerbs(Kept):
         return self._run(self._native.put(key, value))
 
     def close(self) -> Returns[None]:
-        """Ends the session and deletes the keys attached to it, which also releases its locks. Closing it again does
+        """Closes the session and deletes the keys attached to it, which also releases its locks. Closing it again does
         nothing.
         """
         self._closed = True

@@ -40,7 +40,7 @@ class Tick:
 
     @classmethod
     def scheduled(cls, time: datetime | float) -> Tick:
-        """The tick at exactly `time`, for a scheduler that tells when a run was due. It suits any schedule."""
+        """The tick at exactly `time`, for a scheduler that reports when a run was due. It suits any schedule."""
         return cls(_scheduled_ms=_unix_ms(time))
 
     @property

@@ -189,7 +189,7 @@ class Lag(NamedTuple):
 
 
 class State(NamedTuple):
-    """The state of a session or a lock now, judged by the local clock."""
+    """The state of a session or a lock now, according to the local clock."""
 
     name: str
     """"active", "suspect" (a renewal is overdue) or "lost"."""

@@ -26,7 +26,7 @@ class WatchVerbs:
         self._cancelled = False
 
     def cancel(self) -> None:
-        """Ends the watch and drops the notices that were not read. Never blocks."""
+        """Cancels the watch and drops the notices that were not read. Never blocks."""
         self._cancelled = True
         self._native.cancel()
 
@@ -42,7 +42,7 @@ class WatchVerbs:
         )
 
     def _has_failed(self, error: KeysteadError) -> bool:
-        """Ends a watch whose callback gets no more changes. Returns false if the program itself caused that."""
+        """Ends a watch whose callback gets no more changes. Returns false if the application itself caused that."""
         self.cancel()
         if isinstance(error, Closed | Forked):
             return False
@@ -104,7 +104,7 @@ class Watch(WatchVerbs, Blocking):
         self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None
     ) -> Self:
         """Calls `callback` with each of the `events`, in order and on a thread of its own, until the watch is cancelled.
-        Returns this watch, which the program need not keep.
+        Returns this watch, which the application need not keep.
 
         An exception of `callback` is logged, and the next change is delivered. An error that ends the watch is logged
         and passed to `on_error`. With `state_first=True` and `on_gap="diff"`, a compaction is no such error.
@@ -176,7 +176,7 @@ class AsyncWatch(WatchVerbs, OnLoop):
         self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None
     ) -> Self:
         """Calls `callback` with each of the `events`, in order and in a task of its own, until the watch is cancelled.
-        Returns this watch, which the program need not keep.
+        Returns this watch, which the application need not keep.
 
         An exception of `callback` is logged, and the next change is delivered. An error that ends the watch is logged
         and passed to `on_error`. With `state_first=True` and `on_gap="diff"`, a compaction is no such error.

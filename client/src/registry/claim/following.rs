@@ -128,10 +128,10 @@ impl Claim {
         Ok(())
     }
 
-    /// Ends the session if the server does not have its lease, without waiting for the next renewal.
+    /// Closes the session if the server does not have its lease, without waiting for the next renewal.
     ///
     /// # Errors
-    /// The session is lost, or the server did not answer.
+    /// The session is lost, or the server did not respond.
     pub(super) async fn check_lease(&mut self) -> Result<()> {
         let validity = self.session.validity();
         let revision = validity.revision();

@@ -2,7 +2,7 @@
 //! what others do to them.
 //!
 //! A claim takes the address's plain key if that is free, and otherwise a further key, until the plain one is free.
-//! Every write requires that both keys and the marks of maintenance are as the claim last saw them, and reads them
+//! Every write requires that both keys and the maintenance marks are as the claim last saw them, and reads them
 //! again. So a write may be repeated, never replaces or deletes the key of another registration, and never offers an
 //! endpoint in maintenance. Only a user with too few permissions for that writes blindly.
 
@@ -91,7 +91,7 @@ impl<'a> Goal<'a> {
 }
 
 impl Claim {
-    /// Sends nothing. A claim that `is_removed` continues the removal of an earlier one.
+    /// Sends no request. A claim that `is_removed` continues the removal of an earlier one.
     pub(super) fn new(
         client: Client,
         subject: Subject,
@@ -130,7 +130,7 @@ impl Claim {
     /// branches of a transaction.
     ///
     /// # Errors
-    /// The server refuses the key for good, or did not answer.
+    /// The server refuses the key for good, or did not respond.
     pub(super) async fn check_permission(&self) -> Result<()> {
         let never = Txn::default().otherwise([Op::Put(self.healthy_put(&self.plain, None))]);
         match self.client.txn(never).await {

@@ -22,7 +22,7 @@ pub(in crate::registry) struct MarkWatch {
 }
 
 impl MarkWatch {
-    /// Sends nothing, and assumes that there is no mark.
+    /// Sends no request, and assumes that there is no mark.
     pub(in crate::registry) fn new(subject: &Subject) -> MarkWatch {
         let targets = subject.maintenance_targets();
         let hosts = KeyRange::prefix(hosts_prefix(subject.service()));

@@ -162,10 +162,10 @@ impl WatchStream {
     }
 }
 
-/// Reports the endpoint of a stream that did not answer in time.
+/// Reports the endpoint of a stream that did not respond in time.
 fn hung(stream: &OpenStream) -> End {
     stream.answers.eject_endpoint();
-    let failure = Failure::Broken("the server stopped answering on the watch stream".to_owned());
+    let failure = Failure::Broken("the server stopped responding on the watch stream".to_owned());
     End::Broken(Error::new(failure, Effect::Read, stream.answers.endpoint()))
 }
 

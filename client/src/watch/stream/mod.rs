@@ -37,7 +37,7 @@ pub(super) struct HealthTimeouts {
 pub(crate) struct StreamHandles {
     leader_required: Arc<StreamHandle>,
     leader_optional: Arc<StreamHandle>,
-    /// For the keys of lock holders, whose events must not wait behind the program's own watches or fail with them.
+    /// For the keys of lock holders, whose events must not wait behind the application's own watches or fail with them.
     holders: Arc<StreamHandle>,
     dedicated: Mutex<Vec<Weak<StreamHandle>>>,
 }
@@ -109,7 +109,7 @@ pub(crate) struct StreamHandle {
     channel: Channel,
     call: CallOptions,
     timeouts: HealthTimeouts,
-    /// The stream has a single watch and never gets another, so a progress answer cannot belong to a request from
+    /// The stream has a single watch and never gets another, so a progress response cannot belong to a request from
     /// before the watch began.
     dedicated: bool,
     registry: Mutex<Registry>,

@@ -29,11 +29,11 @@ pub(super) struct OpenStream {
     pub(super) opened: Instant,
     /// When the last message arrived.
     pub(super) last_received: Instant,
-    /// The start of the current wait for an answer to a creation or a cancellation.
+    /// The start of the current wait for a response to a creation or a cancellation.
     pub(super) awaiting_since: Instant,
     /// When the client asked for progress, if no message has arrived since.
     pub(super) progress_asked: Option<Instant>,
-    /// The newest watch id when the unanswered progress request was sent. The answer does not cover later watches,
+    /// The newest watch id when the unanswered progress request was sent. The response does not cover later watches,
     /// which may still have to receive their history.
     pub(super) progress_newest_id: Option<i64>,
     /// The read that checks whether the stream hangs.
@@ -41,7 +41,7 @@ pub(super) struct OpenStream {
     /// Whether progress answers follow all earlier events. `None` until the server has told its version.
     pub(super) progress_in_order: Option<bool>,
     pub(super) version: Pin<Box<dyn Future<Output = bool> + Send>>,
-    /// A cache waits until the answer to a progress request shows that it is up to date.
+    /// A cache waits until the response to a progress request shows that it is up to date.
     pub(super) cache_waits: bool,
 }
 
@@ -109,7 +109,7 @@ impl OpenStream {
         self.cancel(watch_id);
     }
 
-    /// Starts the timeout for answers unless it is running already.
+    /// Starts the timeout for responses unless it is running already.
     fn start_answer_timeout(&mut self) {
         if !self.awaits_answer() {
             self.awaiting_since = Instant::now();

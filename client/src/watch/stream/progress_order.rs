@@ -1,5 +1,5 @@
-//! Whether a server's answer to a progress request proves that all earlier events have been sent. etcd before 3.4.25 and
-//! 3.5.8 sends the answer ahead of waiting events, so there it only shows that the stream works.
+//! Whether a server's response to a progress request proves that all earlier events have been sent. etcd before 3.4.25
+//! and 3.5.8 sends the response ahead of waiting events, so there it only shows that the stream works.
 
 use std::sync::Arc;
 

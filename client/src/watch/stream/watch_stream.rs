@@ -43,7 +43,7 @@ pub(super) struct WatchStream {
     failures: u32,
     /// Why there is no stream at the moment.
     failure: Option<Error>,
-    /// The cluster id that all members must report; 0 until a member has answered.
+    /// The cluster id that all members must report; 0 until a member has responded.
     pub(super) cluster: u64,
     /// The highest Raft term seen in that cluster.
     pub(super) term: u64,
@@ -403,7 +403,7 @@ impl WatchStream {
         None
     }
 
-    /// Handles the answer to a progress request that was sent at the time `when`.
+    /// Handles the response to a progress request that was sent at the time `when`.
     fn progress(&mut self, stream: &mut OpenStream, revision: i64, when: Instant) {
         let newest = stream.progress_newest_id.take();
         let cache_waits = std::mem::take(&mut stream.cache_waits);
@@ -436,7 +436,7 @@ impl WatchStream {
         }
     }
 
-    /// Handles the answer to the oldest unanswered creation request.
+    /// Handles the response to the oldest unanswered creation request.
     fn created(
         &mut self,
         stream: &mut OpenStream,

@@ -6,10 +6,10 @@ import io.keystead.internal.done
 
 /** Users, roles and permissions. */
 public class Auth internal constructor(private val client: Client) {
-    /** Turns authentication on. Needs a user `root` with the role `root`. */
+    /** Enables authentication. Needs a user `root` with the role `root`. */
     public suspend fun enable(): Unit = client.request("Client.enableAuth").done()
 
-    /** Turns authentication off. */
+    /** Disables authentication. */
     public suspend fun disable(): Unit = client.request("Client.disableAuth").done()
 
     /** Reads whether authentication is on. */
@@ -32,10 +32,10 @@ public class Auth internal constructor(private val client: Client) {
     public suspend fun changePassword(name: String, password: String): Unit =
         client.request("Client.changePassword").text(name).text(password).done()
 
-    /** Gives a role to a user. */
+    /** Grants a role to a user. */
     public suspend fun grantRole(user: String, role: String): Unit = client.request("Client.grantRole").text(user).text(role).done()
 
-    /** Takes a role from a user. */
+    /** Revokes a role from a user. */
     public suspend fun revokeRole(user: String, role: String): Unit = client.request("Client.revokeRole").text(user).text(role).done()
 
     /** Adds a role without permissions. */
@@ -51,11 +51,11 @@ public class Auth internal constructor(private val client: Client) {
     /** Lists all roles. */
     public suspend fun roles(): List<String> = client.request("Client.roles").await { list { text() } }
 
-    /** Permits a role to use keys. */
+    /** Grants a role access to keys. */
     public suspend fun grantPermission(role: String, access: Access, keys: Keys): Unit =
         client.request("Client.grantPermission").text(role).text(access.word).keys(keys).done()
 
-    /** Takes the permission for exactly these keys from a role. */
+    /** Revokes the permission for exactly these keys from a role. */
     public suspend fun revokePermission(role: String, keys: Keys): Unit =
         client.request("Client.revokePermission").text(role).keys(keys).done()
 }

@@ -70,7 +70,7 @@ public class Cache private constructor(
         }
     }
 
-    /** Ends the cache and frees its keys. Later reads fail. */
+    /** Closes the cache and frees its keys. Later reads fail. */
     override fun close() {
         if (!handle.isClosed) request("Cache.close").now { }
         handle.close()

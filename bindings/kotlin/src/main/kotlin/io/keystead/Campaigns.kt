@@ -50,7 +50,7 @@ internal class Campaigns(private val client: Client, private val election: Elect
         /** Keeps a leader whose work ends at once from flooding the cluster and the log. */
         val PAUSE = 1.seconds
 
-        /** Failures of a campaign that pass without a change to the program or its permissions. */
+        /** Failures of a campaign that pass without a change to the application or its permissions. */
         val PASSING = setOf(
             ErrorKind.UNAVAILABLE,
             ErrorKind.DEADLINE_EXCEEDED,

@@ -40,7 +40,7 @@ public class Check private constructor(private val probe: Probe, private val opt
     /** The endpoint returns after this many passed runs in a row, 1 by default. */
     public fun successThreshold(runs: Int): Check = Check(probe, options.copy(successThreshold = runs))
 
-    /** For a URL with TLS: a file with the certificates of the authorities to trust. */
+    /** For a URL with TLS: a file with the certificates of the certificate authorities to trust. */
     public fun ca(file: Path): Check = Check(probe, options.copy(ca = file))
 
     /** For a URL with TLS: the files of a client certificate and its key. */

@@ -82,7 +82,7 @@ public class Client private constructor(
      * Writes a key if [condition] holds.
      *
      * @param value null keeps the value
-     * @param lease deletes the key when this lease ends
+     * @param lease deletes the key when this lease expires
      * @param prevKv returns the key before the write
      * @param keepLease keeps the key's lease
      * @throws CompareFailedException if [condition] did not hold
@@ -190,7 +190,9 @@ public class Client private constructor(
     /** Lists all leases. */
     public suspend fun leases(): List<LeaseId> = request("Client.leases").await { list { lease() } }
 
-    /** A lock by name. It is held by [session], or by the client's shared session of this [ttl], 10 seconds by default. Sends nothing. */
+    /**
+     * A lock by name. It is held by [session], or by the client's shared session of this [ttl], 10 seconds by default. Sends no request.
+     */
     public fun lock(name: String, session: Session? = null, ttl: Duration? = null): Lock = Lock(this, name, Owner(session, ttl))
 
     /** Takes a lock if it is free. */
@@ -201,14 +203,14 @@ public class Client private constructor(
         request("Client.locks").text(prefix).await { list { LockQueue.read(this) } }
 
     /**
-     * A job by name, which runs once for each scheduled time of [cron]. Sends nothing.
+     * A job by name, which runs once for each scheduled time of [cron]. Sends no request.
      *
      * @param retry runs a scheduled time again if its run failed or died
      */
     public fun job(name: String, cron: Cron, retry: Boolean = false): PeriodicJob = PeriodicJob(this, name, null, cron, retry)
 
     /**
-     * A job by name, which runs once in each period. Sends nothing.
+     * A job by name, which runs once in each period. Sends no request.
      *
      * @param every the length of a period, at least a second. A period begins with a run.
      * @param retry runs it again in the same period if the last run failed or died
@@ -226,17 +228,17 @@ public class Client private constructor(
     public fun semaphore(name: String, permits: Int, session: Session? = null, ttl: Duration? = null): Semaphore =
         Semaphore(this, name, permits, Owner(session, ttl))
 
-    /** A barrier by name. Sends nothing. */
+    /** A barrier by name. Sends no request. */
     public fun barrier(name: String): Barrier = Barrier(this, name)
 
-    /** A queue by name. Sends nothing. */
+    /** A queue by name. Sends no request. */
     public fun queue(name: String): Queue = Queue(this, name)
 
     /** An election by name. The arguments are those of [lock]. */
     public fun election(name: String, session: Session? = null, ttl: Duration? = null): Election = Election(this, name, Owner(session, ttl))
 
     /**
-     * Registers an endpoint of a service until it is withdrawn or this process ends. If its lease is lost, it is registered again.
+     * Registers an endpoint of a service until it is withdrawn or this process exits. If its lease is lost, it is registered again.
      *
      * @param ttl how long the endpoint stays registered after this process has died
      */

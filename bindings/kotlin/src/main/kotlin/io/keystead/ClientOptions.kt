@@ -9,7 +9,7 @@ public open class ClientOptions internal constructor() {
     /** Takes what is missing here, endpoints included, from `KEYSTEAD_PROFILE` and the variables that etcdctl reads. */
     public var fromEnv: Boolean = false
 
-    /** A folder with endpoints and certificates, for what is missing here. With it, no variable is read. */
+    /** A directory with endpoints and certificates, for what is missing here. With it, no variable is read. */
     public var profile: Path? = null
 
     /** The user's name. Needs a [password]. */
@@ -18,7 +18,7 @@ public open class ClientOptions internal constructor() {
     /** The user's password. */
     public var password: String? = null
 
-    /** A file with the certificates of the authorities that the client trusts. */
+    /** A file with the certificates of the certificate authorities that the client trusts. */
     public var ca: Path? = null
 
     /** A file with the client's certificate. Needs a [key]. */

@@ -69,7 +69,7 @@ public class Leadership internal constructor(client: Client, reply: Reply, leak:
     public suspend fun proclaim(value: String): Unit = request("Guard.proclaim").text(value).done()
 
     /**
-     * Gives the leadership up. Resigning again does nothing.
+     * Resigns the leadership. Resigning again does nothing.
      *
      * @throws LockLostException if it had been lost before
      */

@@ -45,15 +45,15 @@ public open class Guard internal constructor(private val client: Client, reply: 
     @get:JvmName("getLease")
     public val lease: LeaseId = reply.lease()
 
-    /** Whether the lock is held, judged by the local clock. */
+    /** Whether the lock is held, according to the local clock. */
     public val state: SessionState
         get() = if (released) SessionState.Lost(Loss.REVOKED) else request("Guard.state").now { SessionState.read(this) }
 
-    /** Whether the lock is held, judged by the local clock. */
+    /** Whether the lock is held, according to the local clock. */
     public val held: Boolean get() = state !is SessionState.Lost
 
     /**
-     * Fails if the lock is no longer held, judged by the local clock.
+     * Fails if the lock is no longer held, according to the local clock.
      *
      * @throws LockLostException
      */
@@ -144,7 +144,7 @@ internal suspend fun Request.guard(client: Client, leak: Connection.Leak): Guard
 /** Runs a call that takes a lock if it is free. */
 internal suspend fun Request.guardIfFree(client: Client, leak: Connection.Leak): Guard? = await { optional { Guard(client, this, leak) } }
 
-/** The warning for a guard of [what] that the program does not keep. */
+/** The warning for a guard of [what] that the application does not keep. */
 internal fun Client.guardLeak(what: String) = connection.leak(what, "It is released now, and the program continues without it.")
 
 /** Runs [body] and then releases the lock. [afterFailure] takes the place of that release if the body fails or the lock is lost. */

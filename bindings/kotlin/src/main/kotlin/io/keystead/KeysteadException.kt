@@ -50,7 +50,7 @@ public enum class ErrorKind(private val number: Long) {
     /** The member has too many requests. */
     TOO_MANY_REQUESTS(12),
 
-    /** The request or its answer is too large. */
+    /** The request or its response is too large. */
     TOO_LARGE(13),
 
     /** An argument is wrong. */
@@ -98,8 +98,8 @@ public enum class ErrorKind(private val number: Long) {
 /**
  * A call failed.
  *
- * [outcome] tells whether it changed data. [retryable] is true if the same call may be sent again: it could succeed, and it cannot be
- * applied twice. [code] is the gRPC status code, and [endpoint] the member that answered, or empty.
+ * [outcome] indicates whether it changed data. [retryable] is true if the same call may be sent again: it could succeed, and it cannot be
+ * applied twice. [code] is the gRPC status code, and [endpoint] the member that responded, or empty.
  */
 public open class KeysteadException internal constructor(
     public val kind: ErrorKind,

@@ -58,7 +58,7 @@ public class RangeOptions internal constructor(private val keys: Keys) {
     /** Sorts in descending order. */
     public var descending: Boolean = false
 
-    /** Lets one member answer with what it has, which may be old. */
+    /** Lets one member respond with what it has, which may be old. */
     public var serializable: Boolean = false
 
     /** Leaves the values out. */

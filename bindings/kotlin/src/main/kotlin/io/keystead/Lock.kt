@@ -22,7 +22,7 @@ public class Lock internal constructor(private val client: Client, public val na
      *
      * @param timeout how long to wait; zero tries once
      * @throws LockTimeoutException if another client still held the lock after [timeout]
-     * @throws KeysteadException of the kind [ErrorKind.UNAVAILABLE] if the cluster did not answer
+     * @throws KeysteadException of the kind [ErrorKind.UNAVAILABLE] if the cluster did not respond
      */
     public suspend fun lock(timeout: Duration = Duration.INFINITE): Guard = lockAs(coroutineContext[Job], timeout)
 

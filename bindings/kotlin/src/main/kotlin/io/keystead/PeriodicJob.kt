@@ -83,7 +83,7 @@ public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : 
     @Volatile
     public var output: String = ""
 
-    /** Whether this process still has the run to itself, judged by the local clock. */
+    /** Whether this process still has the run to itself, according to the local clock. */
     public val held: Boolean
         get() = !handle.isClosed && Request("JobRun.state").long(handle.number).now { SessionState.read(this) } !is SessionState.Lost
 

@@ -4,7 +4,7 @@ import io.keystead.internal.await
 import io.keystead.internal.done
 import kotlin.time.Duration
 
-/** A queue by name. Each item goes to one taker. */
+/** A queue by name. Each item goes to one consumer. */
 public class Queue internal constructor(private val client: Client, public val name: String) {
     /** Adds an item to the end of the queue. */
     public suspend fun enqueue(item: Bytes): Unit = request("Queue.enqueue").bytes(item).done()

@@ -24,7 +24,7 @@ public value class LeaseId(public val id: Long) {
     override fun toString(): String = java.lang.Long.toHexString(id)
 }
 
-/** Which member answered, and the store's revision when it did. */
+/** Which member responded, and the store's revision when it did. */
 public data class Header(
     val clusterId: Long,
     val memberId: Long,
@@ -75,7 +75,7 @@ public data class ClientProcess(val host: String, val program: String, val pid: 
     }
 }
 
-/** One answer of a transaction. */
+/** One response of a transaction. */
 public sealed interface OpResult {
     public companion object {
         internal fun read(reply: Reply): OpResult = when (val kind = reply.text()) {
@@ -98,7 +98,7 @@ public data class RangeResult(val header: Header, val kvs: List<KeyValue>, val m
     }
 }
 
-/** The answer to a write. [prevKv] is the key before the write, if it was asked for and there was one. */
+/** The response to a write. [prevKv] is the key before the write, if it was asked for and there was one. */
 public data class PutResult(val header: Header, val prevKv: KeyValue?) : OpResult {
     /** The revision of the write. */
     @get:JvmName("getRevision")
@@ -109,7 +109,7 @@ public data class PutResult(val header: Header, val prevKv: KeyValue?) : OpResul
     }
 }
 
-/** The answer to a deletion. [prevKvs] has the deleted keys, if they were asked for. */
+/** The response to a deletion. [prevKvs] has the deleted keys, if they were asked for. */
 public data class DeleteResult(val header: Header, val deleted: Long, val prevKvs: List<KeyValue>) : OpResult {
     internal companion object {
         fun read(reply: Reply) = DeleteResult(Header.read(reply), reply.long(), reply.list { KeyValue.read(this) })
@@ -117,9 +117,10 @@ public data class DeleteResult(val header: Header, val deleted: Long, val prevKv
 }
 
 /**
- * The answer to a transaction. [succeeded] tells whether all conditions held, and [results] has the answers of the operations that ran.
+ * The response to a transaction. [succeeded] indicates whether all conditions held, and [results] has the responses of the operations that
+ * ran.
  *
- * [results] is null if the transaction ran once, but its answer was lost.
+ * [results] is null if the transaction ran once, but its response was lost.
  */
 public data class TxnResult(val header: Header, val succeeded: Boolean, val results: List<OpResult>?) : OpResult {
     internal companion object {

@@ -6,10 +6,10 @@ import io.keystead.internal.Request
 /**
  * Whether an endpoint is registered: it is [Registered], [Lost] or [Withdrawn].
  *
- * [Failing] and [Removed] are kinds of [Lost], so a `when` that tells them apart must name them first.
+ * [Failing] and [Removed] are kinds of [Lost], so a `when` that distinguishes them must name them first.
  */
 public sealed interface RegistrationState {
-    /** It is registered since [revision]. [after] tells why the session before this one was lost. */
+    /** It is registered since [revision]. [after] indicates why the session before this one was lost. */
     public data class Registered(@get:JvmName("getRevision") val revision: Revision, val after: Loss?) : RegistrationState
 
     /** It is not registered. Unless it is [Failing] or [Removed], its session was lost and the client tries again. */
@@ -48,7 +48,7 @@ public sealed interface RegistrationState {
     }
 }
 
-/** Adds the state that the program has seen. Null for the state that never changes. */
+/** Adds the state that the application has seen. Null for the state that never changes. */
 internal fun Request.seen(state: RegistrationState): Request? = when (state) {
     is RegistrationState.Registered -> text("registered").revision(state.revision).optional(state.after) { text(it.name.lowercase()) }
     RegistrationState.Failing -> text("failing")

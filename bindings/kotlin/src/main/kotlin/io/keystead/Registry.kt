@@ -138,7 +138,7 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
     /** Chooses an endpoint. It avoids reported addresses and other zones while it has a choice. Null if none is registered. */
     public fun pick(how: Pick): Endpoint? = request("Resolver.pick").text(how.name.lowercase()).now { optional { Endpoint.read(this) } }
 
-    /** Reports that [address] did not answer, so that [pick] avoids it for a while. The registry and [endpoints] do not change. */
+    /** Reports that [address] did not respond, so that [pick] avoids it for a while. The registry and [endpoints] do not change. */
     public fun reportFailure(address: String): Unit = request("Resolver.reportFailure").text(address).now { }
 
     /** Waits until the resolver knows every registration that finished before this call. */
@@ -147,7 +147,7 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
         found.value = read(handle.get())
     }
 
-    /** Ends the resolver. */
+    /** Closes the resolver. */
     override fun close() {
         if (!handle.isClosed) request("Resolver.close").now { }
         handle.close()

@@ -8,7 +8,7 @@ import kotlin.time.Duration
 import kotlin.time.Duration.Companion.minutes
 
 /**
- * A member for scripts and tests, on free ports of this machine. It stops when it is closed and when this process ends. Its methods block.
+ * A member for scripts and tests, on free ports of this machine. It stops when it is closed and when this process exits. Its methods block.
  *
  * ```
  * Server().use { server ->
@@ -18,7 +18,8 @@ import kotlin.time.Duration.Companion.minutes
  * ```
  *
  * @param directory the data directory, which is kept; by default a temporary one
- * @param binary the program; by default that of the variable `KEYSTEAD_BIN`, or `keystead` on the path. A program named `etcd` works too.
+ * @param binary the program; by default that of the environment variable `KEYSTEAD_BIN`, or `keystead` on the path. A program named `etcd`
+ * works too.
  * @param arguments more arguments for `keystead serve`
  * @param environment more environment variables
  */
@@ -65,7 +66,7 @@ public class Server @JvmOverloads constructor(
     public fun client(options: ClientOptions.() -> Unit = {}): Client =
         Client(endpoint ?: throw KeysteadException(ErrorKind.UNAVAILABLE, "the server was not started"), options = options)
 
-    /** Ends the member, and deletes a temporary data directory. */
+    /** Stops the member, and deletes a temporary data directory. */
     override fun close() {
         if (!handle.isClosed) request("Server.close").now { }
         handle.close()

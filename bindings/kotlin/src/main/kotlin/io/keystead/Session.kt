@@ -14,7 +14,7 @@ import kotlinx.coroutines.flow.filterIsInstance
 import kotlinx.coroutines.flow.first
 import kotlin.time.Duration
 
-/** Whether a lease is valid, judged by the local clock. */
+/** Whether a lease is valid, according to the local clock. */
 public sealed interface SessionState {
     /** The lease is valid. */
     public data object Active : SessionState
@@ -91,13 +91,13 @@ public class Session internal constructor(reply: Reply, leak: Connection.Leak) :
     /** Waits until the session is lost or closed, and returns why. */
     public suspend fun lost(): Loss = states.filterIsInstance<SessionState.Lost>().first().cause
 
-    /** Ends the session and deletes the keys that are attached to it. */
+    /** Closes the session and deletes the keys that are attached to it. */
     public suspend fun shutdown() {
         if (handle.isClosed) return
         request("Session.close").released(::close)
     }
 
-    /** Ends the session in the background. */
+    /** Closes the session in the background. */
     override fun close() {
         handle.close()
         states.compareAndSet(SessionState.Active, SessionState.Lost(Loss.REVOKED))

@@ -36,7 +36,7 @@ public class Tick private constructor(
         public fun fired(time: Instant, offset: Duration = Duration.ZERO): Tick = Tick(null, time, offset)
 
         /**
-         * The tick at exactly [time], for a scheduler that tells when a run was due. It suits any schedule.
+         * The tick at exactly [time], for a scheduler that reports when a run was due. It suits any schedule.
          *
          * @param earlier the scheduler's latest times before [time]. Those that were due since the job's last run and have not run are
          *   recorded as skipped. A cron job computes them itself.

@@ -43,16 +43,16 @@ public class Txn internal constructor() {
 public class Operations internal constructor() {
     internal val written = mutableListOf<Request.() -> Unit>()
 
-    /** Reads keys. The answer is a [RangeResult]. */
+    /** Reads keys. The response is a [RangeResult]. */
     public fun get(keys: Keys, options: RangeOptions.() -> Unit = {}) {
         val range = RangeOptions(keys).apply(options)
         written += { range.write(text("get")) }
     }
 
-    /** Reads a key. The answer is a [RangeResult]. */
+    /** Reads a key. The response is a [RangeResult]. */
     public fun get(key: String): Unit = get(Keys.one(key))
 
-    /** Writes a key. The arguments are those of [Client.put], the answer is a [PutResult]. */
+    /** Writes a key. The arguments are those of [Client.put], the response is a [PutResult]. */
     public fun put(
         key: Bytes,
         value: Bytes?,
@@ -63,19 +63,19 @@ public class Operations internal constructor() {
         written += { Put(key, value, lease, prevKv, keepLease).write(text("put")) }
     }
 
-    /** Writes a key. The answer is a [PutResult]. */
+    /** Writes a key. The response is a [PutResult]. */
     public fun put(key: String, value: String, lease: LeaseId? = null, prevKv: Boolean = false): Unit =
         put(Bytes(key), Bytes(value), lease, prevKv)
 
-    /** Deletes keys. The answer is a [DeleteResult]. */
+    /** Deletes keys. The response is a [DeleteResult]. */
     public fun delete(keys: Keys, prevKv: Boolean = false) {
         written += { text("delete").keys(keys).flag(prevKv) }
     }
 
-    /** Deletes a key. The answer is a [DeleteResult]. */
+    /** Deletes a key. The response is a [DeleteResult]. */
     public fun delete(key: String, prevKv: Boolean = false): Unit = delete(Keys.one(key), prevKv)
 
-    /** Runs a transaction inside this one. The answer is a [TxnResult]. */
+    /** Runs a transaction inside this one. The response is a [TxnResult]. */
     public fun txn(build: Txn.() -> Unit) {
         val txn = Txn().apply(build)
         written += { txn.write(text("txn")) }

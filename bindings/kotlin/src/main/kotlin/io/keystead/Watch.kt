@@ -16,10 +16,10 @@ import kotlin.time.Duration
 
 /** What a watch does when the history that it needs is gone. */
 public enum class OnGap {
-    /** It tells the whole state. */
+    /** It reports the whole state. */
     RESET,
 
-    /** It tells what changed. Needs [WatchOptions.stateFirst] and no filter. */
+    /** It reports what changed. Needs [WatchOptions.stateFirst] and no filter. */
     DIFF,
 
     /** It fails. */
@@ -45,7 +45,7 @@ public class WatchOptions internal constructor(private val keys: Keys) {
     /** Leaves deletions out. */
     public var noDelete: Boolean = false
 
-    /** Tells of progress without changes, too. */
+    /** Reports progress without changes, too. */
     public var progress: Boolean = false
 
     /** How many bytes of unread events to keep. 0 lets the client choose. A slow reader loses no event. */
@@ -75,7 +75,7 @@ public data class Change(val deleted: Boolean, val kv: KeyValue, val prevKv: Key
     }
 }
 
-/** What a watch tells. */
+/** What a watch reports. */
 public sealed interface WatchEvent {
     /** The changes of one revision. [last] is false if more of the same revision follow. */
     public data class Changes(
@@ -87,13 +87,13 @@ public sealed interface WatchEvent {
     /** There are no other changes up to this revision. */
     public data class Progress(@get:JvmName("getRevision") val revision: Revision) : WatchEvent
 
-    /** The watch was interrupted by [error] and is connecting again. What was told may be outdated until [Resumed]. */
+    /** The watch was interrupted by [error] and is connecting again. What was reported may be outdated until [Resumed]. */
     public data class Disconnected(val error: KeysteadException) : WatchEvent
 
     /** The watch continues after an interruption. Nothing was lost. */
     public data class Resumed(@get:JvmName("getRevision") val revision: Revision) : WatchEvent
 
-    /** The state at a revision, which replaces everything told before. Large states come in several pages. */
+    /** The state at a revision, which replaces everything reported before. Large states come in several pages. */
     public data class Reset(
         val cause: ResetCause,
         @get:JvmName("getRevision") val revision: Revision,
@@ -125,7 +125,7 @@ public sealed interface WatchEvent {
     }
 }
 
-/** Why a watch tells the state. */
+/** Why a watch reports the state. */
 public enum class ResetCause {
     /** The watch begins with it. */
     BEGUN,
@@ -187,7 +187,7 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
     /** How far the watch is behind the server. */
     public fun lag(): Lag = Request("Watch.lag").long(handle.get()).now { optional { Lag.read(this) } }!!
 
-    /** Ends the watch and drops the events that were not read. */
+    /** Cancels the watch and drops the events that were not read. */
     override fun close() {
         handle.close()
         next?.complete(null)
@@ -224,7 +224,7 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
 /**
  * Each change by itself. The state that a watch begins with becomes one write per key.
  *
- * @throws KeysteadException of the kind [ErrorKind.COMPACTED] if the watch could not tell every change
+ * @throws KeysteadException of the kind [ErrorKind.COMPACTED] if the watch could not report every change
  */
 public fun Flow<WatchEvent>.changes(): Flow<Change> = transform { event ->
     when (event) {
@@ -232,7 +232,7 @@ public fun Flow<WatchEvent>.changes(): Flow<Change> = transform { event ->
         is WatchEvent.Diff -> event.changes.forEach { emit(it) }
         is WatchEvent.Reset -> {
             if (event.cause != ResetCause.BEGUN) {
-                throw KeysteadException(ErrorKind.COMPACTED, "the history is gone, so not every change can be told", code = 11)
+                throw KeysteadException(ErrorKind.COMPACTED, "the history was compacted or restored, so changes are missing", code = 11)
             }
             event.kvs.forEach { emit(Change(deleted = false, it, prevKv = null)) }
         }

@@ -9,8 +9,8 @@ import java.util.concurrent.atomic.AtomicBoolean
 import java.util.concurrent.atomic.AtomicInteger
 
 /**
- * The future of a call that takes something for the program, such as a lock. A `get` that times out or is interrupted does not cancel a
- * future, and a program may well call it again. So the call continues, and this warns if its result arrives when no code waits for it.
+ * The future of a call that takes something for the application, such as a lock. A `get` that times out or is interrupted does not cancel a
+ * future, and an application may well call it again. So the call continues, and this warns if its result arrives when no code waits for it.
  */
 internal class Acquiring<T>(private val place: Place) : CompletableFuture<T>() {
     /** The threads that wait for the result or have read it, and the stages that depend on it. */

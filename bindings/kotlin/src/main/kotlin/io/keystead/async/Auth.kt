@@ -11,10 +11,10 @@ public class Auth internal constructor(private val auth: io.keystead.Auth) {
 
     // From here on, bindings/generate writes the code.
 
-    /** Turns authentication on. Needs a user `root` with the role `root`. */
+    /** Enables authentication. Needs a user `root` with the role `root`. */
     public fun enable(): CompletableFuture<Void?> = done { auth.enable() }
 
-    /** Turns authentication off. */
+    /** Disables authentication. */
     public fun disable(): CompletableFuture<Void?> = done { auth.disable() }
 
     /** Reads whether authentication is on. */
@@ -36,10 +36,10 @@ public class Auth internal constructor(private val auth: io.keystead.Auth) {
     /** Changes the password of a user. */
     public fun changePassword(name: String, password: String): CompletableFuture<Void?> = done { auth.changePassword(name, password) }
 
-    /** Gives a role to a user. */
+    /** Grants a role to a user. */
     public fun grantRole(user: String, role: String): CompletableFuture<Void?> = done { auth.grantRole(user, role) }
 
-    /** Takes a role from a user. */
+    /** Revokes a role from a user. */
     public fun revokeRole(user: String, role: String): CompletableFuture<Void?> = done { auth.revokeRole(user, role) }
 
     /** Adds a role without permissions. */
@@ -54,10 +54,10 @@ public class Auth internal constructor(private val auth: io.keystead.Auth) {
     /** Lists all roles. */
     public fun roles(): CompletableFuture<List<String>> = future { auth.roles() }
 
-    /** Permits a role to use keys. */
+    /** Grants a role access to keys. */
     public fun grantPermission(role: String, access: Access, keys: Keys): CompletableFuture<Void?> =
         done { auth.grantPermission(role, access, keys) }
 
-    /** Takes the permission for exactly these keys from a role. */
+    /** Revokes the permission for exactly these keys from a role. */
     public fun revokePermission(role: String, keys: Keys): CompletableFuture<Void?> = done { auth.revokePermission(role, keys) }
 }

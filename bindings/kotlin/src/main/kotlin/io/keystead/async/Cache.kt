@@ -41,7 +41,7 @@ public class Cache internal constructor(private val cache: io.keystead.Cache) : 
     /** Passes all keys to [listener] first, and then every change, until the future is cancelled. */
     public fun subscribe(listener: Consumer<CacheEvent>): CompletableFuture<Void?> = cache.subscribe().each(listener)
 
-    /** Ends the cache and frees its keys. Later reads fail. */
+    /** Closes the cache and frees its keys. Later reads fail. */
     override fun close(): Unit = cache.close()
 
     // From here on, bindings/generate writes the code.

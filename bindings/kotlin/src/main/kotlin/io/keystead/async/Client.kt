@@ -158,7 +158,7 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     /** Lists all leases. */
     public fun leases(): CompletableFuture<List<Long>> = future { client.leases().map { it.id } }
 
-    /** A lock by name. Sends nothing. */
+    /** A lock by name. Sends no request. */
     @JvmOverloads
     public fun lock(name: String, owner: Owner = Owner.SHARED): Lock = Lock(client.lock(name, owner.session, owner.ttl))
 
@@ -167,7 +167,7 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     public fun tryLock(name: String, owner: Owner = Owner.SHARED): CompletableFuture<Guard?> = lock(name, owner).tryLock()
 
     /**
-     * A job by name, which runs once for each scheduled time of [cron]. Sends nothing.
+     * A job by name, which runs once for each scheduled time of [cron]. Sends no request.
      *
      * @param retry runs a scheduled time again if its run failed or died
      */
@@ -175,7 +175,7 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     public fun job(name: String, cron: Cron, retry: Boolean = false): PeriodicJob = PeriodicJob(client.job(name, cron, retry))
 
     /**
-     * A job by name, which runs once in each period. Sends nothing.
+     * A job by name, which runs once in each period. Sends no request.
      *
      * @param every the length of a period, at least a second. A period begins with a run.
      * @param retry runs it again in the same period if the last run failed or died
@@ -188,22 +188,22 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     @JvmOverloads
     public fun jobs(prefix: String = ""): CompletableFuture<List<JobStatus>> = future { client.jobs(prefix).map(::JobStatus) }
 
-    /** A reader-writer lock by name. Sends nothing. */
+    /** A reader-writer lock by name. Sends no request. */
     @JvmOverloads
     public fun rwLock(name: String, owner: Owner = Owner.SHARED): RwLock = RwLock(client.rwLock(name, owner.session, owner.ttl))
 
-    /** A semaphore by name. All clients must name the same number of permits. Sends nothing. */
+    /** A semaphore by name. All clients must name the same number of permits. Sends no request. */
     @JvmOverloads
     public fun semaphore(name: String, permits: Int, owner: Owner = Owner.SHARED): Semaphore =
         Semaphore(client.semaphore(name, permits, owner.session, owner.ttl))
 
-    /** A barrier by name. Sends nothing. */
+    /** A barrier by name. Sends no request. */
     public fun barrier(name: String): Barrier = Barrier(client.barrier(name))
 
-    /** A queue by name. Sends nothing. */
+    /** A queue by name. Sends no request. */
     public fun queue(name: String): Queue = Queue(client.queue(name))
 
-    /** An election by name. Sends nothing. */
+    /** An election by name. Sends no request. */
     @JvmOverloads
     public fun election(name: String, owner: Owner = Owner.SHARED): Election = Election(client.election(name, owner.session, owner.ttl))
 

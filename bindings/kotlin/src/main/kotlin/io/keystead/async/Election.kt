@@ -44,7 +44,7 @@ public class Election internal constructor(private val election: io.keystead.Ele
     /** The current leader's key, with the value that it proclaimed last. The result is null if there is no leader. */
     public fun leader(): CompletableFuture<KeyValue?> = future { election.leader() }
 
-    /** Tells who leads now, and every change, until the future is cancelled. */
+    /** Reports the current leader, and every change, until the future is cancelled. */
     public fun observe(listener: Consumer<LeaderEvent>): CompletableFuture<Void?> = election.observe().each(listener)
 }
 
@@ -63,6 +63,6 @@ public class Leadership internal constructor(private val leadership: io.keystead
     /** Changes the value that observers see. Fails with [io.keystead.LockLostException] if this candidate no longer leads. */
     public fun proclaim(value: String): CompletableFuture<Void?> = done { leadership.proclaim(value) }
 
-    /** Gives the leadership up, as [unlock]. */
+    /** Resigns the leadership, as [unlock]. */
     public fun resign(): CompletableFuture<Void?> = unlock()
 }

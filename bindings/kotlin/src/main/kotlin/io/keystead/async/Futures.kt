@@ -14,10 +14,10 @@ import java.util.function.Consumer
 import kotlin.time.Duration.Companion.INFINITE
 import kotlin.time.toKotlinDuration
 
-/** Starts a call on this thread, so that calls are sent in the order in which the program makes them. */
+/** Starts a call on this thread, so that calls are sent in the order in which the application makes them. */
 internal fun <T> future(call: suspend () -> T): CompletableFuture<T> = Callbacks.future(start = CoroutineStart.UNDISPATCHED) { call() }
 
-/** Starts a call that takes [what] for the program; see [Acquiring]. */
+/** Starts a call that takes [what] for the application; see [Acquiring]. */
 internal fun <T> acquiring(what: String, call: suspend () -> T): CompletableFuture<T> {
     val result = Acquiring<T>(Place(what))
     val job = Callbacks.launch(start = CoroutineStart.UNDISPATCHED) {
@@ -27,7 +27,7 @@ internal fun <T> acquiring(what: String, call: suspend () -> T): CompletableFutu
     return result
 }
 
-/** Starts a call whose answer says nothing. */
+/** Starts a call whose response says nothing. */
 internal fun done(call: suspend () -> Unit): CompletableFuture<Void?> = future {
     call()
     null

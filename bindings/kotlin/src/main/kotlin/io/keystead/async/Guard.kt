@@ -20,13 +20,13 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
     /** The lease that [key] is attached to. */
     public val lease: Long get() = guard.lease.id
 
-    /** Whether the lock is held, judged by the local clock. */
+    /** Whether the lock is held, according to the local clock. */
     public val state: SessionState get() = guard.state
 
-    /** Whether the lock is held, judged by the local clock. */
+    /** Whether the lock is held, according to the local clock. */
     public val held: Boolean get() = guard.held
 
-    /** Throws [io.keystead.LockLostException] if the lock is no longer held, judged by the local clock. */
+    /** Throws [io.keystead.LockLostException] if the lock is no longer held, according to the local clock. */
     public fun check(): Unit = guard.check()
 
     /** Writes a key if the lock is still held, atomically. Otherwise fails with [io.keystead.LockLostException]. */

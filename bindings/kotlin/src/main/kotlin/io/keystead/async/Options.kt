@@ -36,7 +36,7 @@ public class ScanOptions internal constructor() {
     /** Leaves the values out. */
     public var keysOnly: Boolean = false
 
-    /** Lets one member answer with what it has, which may be old. */
+    /** Lets one member respond with what it has, which may be old. */
     public var serializable: Boolean = false
 
     internal fun scan(client: io.keystead.Client, keys: Keys): Flow<KeyValue> =

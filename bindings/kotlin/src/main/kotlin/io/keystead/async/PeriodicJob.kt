@@ -57,7 +57,7 @@ public class JobRun internal constructor(private val run: io.keystead.JobRun) : 
     /** The output to record. Its last 4 KiB are kept. */
     public var output: String by run::output
 
-    /** Whether this process still has the run to itself, judged by the local clock. */
+    /** Whether this process still has the run to itself, according to the local clock. */
     public val held: Boolean get() = run.held
 
     /** Ends the run. If it was not finished, it counts as died. */

@@ -4,7 +4,7 @@ import io.keystead.Bytes
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 
-/** A queue by name. Each item goes to one taker. */
+/** A queue by name. Each item goes to one consumer. */
 public class Queue internal constructor(private val queue: io.keystead.Queue) {
     /** The queue's name. */
     public val name: String get() = queue.name

@@ -49,10 +49,10 @@ public class Resolver internal constructor(private val resolver: io.keystead.Res
     /** Chooses an endpoint. It avoids reported addresses and other zones while it has a choice. Null if none is registered. */
     public fun pick(how: Pick): Endpoint? = resolver.pick(how)
 
-    /** Reports that [address] did not answer, so that [pick] avoids it for a while. The registry and [endpoints] do not change. */
+    /** Reports that [address] did not respond, so that [pick] avoids it for a while. The registry and [endpoints] do not change. */
     public fun reportFailure(address: String): Unit = resolver.reportFailure(address)
 
-    /** Ends the resolver. */
+    /** Closes the resolver. */
     override fun close(): Unit = resolver.close()
 
     // From here on, bindings/generate writes the code.

@@ -32,7 +32,7 @@ public class Session internal constructor(internal val session: io.keystead.Sess
     /** Writes a key that is deleted when the session ends. */
     public fun put(key: Bytes, value: Bytes): CompletableFuture<PutResult> = future { session.put(key, value) }
 
-    /** Ends the session in the background. */
+    /** Closes the session in the background. */
     override fun close(): Unit = session.close()
 
     // From here on, bindings/generate writes the code.
@@ -40,6 +40,6 @@ public class Session internal constructor(internal val session: io.keystead.Sess
     /** Waits until the session is lost or closed, and returns why. */
     public fun lost(): CompletableFuture<Loss> = future { session.lost() }
 
-    /** Ends the session and deletes the keys that are attached to it. */
+    /** Closes the session and deletes the keys that are attached to it. */
     public fun shutdown(): CompletableFuture<Void?> = done { session.shutdown() }
 }

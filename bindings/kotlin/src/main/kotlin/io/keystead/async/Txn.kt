@@ -17,7 +17,7 @@ public sealed class Op {
     internal abstract fun addTo(operations: Operations)
 }
 
-/** A read of keys in a transaction. The answer is a [io.keystead.RangeResult]. */
+/** A read of keys in a transaction. The response is a [io.keystead.RangeResult]. */
 public class Get @JvmOverloads constructor(private val keys: Keys, private val options: Consumer<RangeOptions> = Consumer {}) : Op() {
     /** A read of one key. */
     public constructor(key: String) : this(Keys.one(key))
@@ -25,7 +25,7 @@ public class Get @JvmOverloads constructor(private val keys: Keys, private val o
     override fun addTo(operations: Operations): Unit = operations.get(keys, options::accept)
 }
 
-/** A write of one key, alone or in a transaction. A null value keeps the value. The answer is a [PutResult]. */
+/** A write of one key, alone or in a transaction. A null value keeps the value. The response is a [PutResult]. */
 public class Put(private val key: Bytes, private val value: Bytes?) : Op() {
     private var lease: LeaseId? = null
     private var prevKv = false
@@ -34,7 +34,7 @@ public class Put(private val key: Bytes, private val value: Bytes?) : Op() {
     /** A write of one key. */
     public constructor(key: String, value: String) : this(Bytes(key), Bytes(value))
 
-    /** Deletes the key when this lease ends. */
+    /** Deletes the key when this lease expires. */
     public fun lease(lease: Long): Put = apply { this.lease = LeaseId(lease) }
 
     /** Returns the key before the write. */
@@ -51,7 +51,7 @@ public class Put(private val key: Bytes, private val value: Bytes?) : Op() {
     override fun addTo(operations: Operations): Unit = operations.put(key, value, lease, prevKv, keepLease)
 }
 
-/** A deletion of keys, alone or in a transaction. The answer is a [DeleteResult]. */
+/** A deletion of keys, alone or in a transaction. The response is a [DeleteResult]. */
 public class Delete(private val keys: Keys) : Op() {
     private var prevKv = false
 

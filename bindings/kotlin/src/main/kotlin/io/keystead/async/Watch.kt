@@ -30,7 +30,7 @@ public class Watch internal constructor(private val watch: io.keystead.Watch) : 
     /** How far the watch is behind the server. */
     public fun lag(): Lag = Lag.of(watch.lag())
 
-    /** Ends the watch and drops the events that were not read. */
+    /** Cancels the watch and drops the events that were not read. */
     override fun close(): Unit = watch.close()
 }
 

@@ -19,7 +19,7 @@ public class Candidacy internal constructor(election: io.keystead.Election, valu
         runCatching { loggingEnd(place) { election.keepLeading(value) { runInterruptible { lead(Leadership(it), task) } } } }
     }
 
-    /** Whether the task runs and its leadership is held, judged by the local clock. */
+    /** Whether the task runs and its leadership is held, according to the local clock. */
     public val leading: Boolean get() = term?.leadership?.held == true
 
     /** Whether it still leads or campaigns. False after it or its client was closed, and after a failure that the log names. */

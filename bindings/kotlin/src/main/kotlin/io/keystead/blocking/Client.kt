@@ -107,7 +107,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Changes a key, as the method above. */
     public fun update(key: String, change: Function<KeyValue?, String?>): Header = update(Bytes(key)) { change.apply(it)?.let(::Bytes) }
 
-    /** A lock by name. Sends nothing. */
+    /** A lock by name. Sends no request. */
     @JvmOverloads
     public fun lock(name: String, owner: Owner = Owner.SHARED): Lock = Lock(client.lock(name, owner.session, owner.ttl))
 
@@ -120,7 +120,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public fun locks(prefix: String = ""): List<LockQueue> = blocking { client.locks(prefix) }
 
     /**
-     * A job by name, which runs once for each scheduled time of [cron]. Sends nothing.
+     * A job by name, which runs once for each scheduled time of [cron]. Sends no request.
      *
      * @param retry runs a scheduled time again if its run failed or died
      */
@@ -128,7 +128,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public fun job(name: String, cron: Cron, retry: Boolean = false): PeriodicJob = PeriodicJob(client.job(name, cron, retry))
 
     /**
-     * A job by name, which runs once in each period. Sends nothing.
+     * A job by name, which runs once in each period. Sends no request.
      *
      * @param every the length of a period, at least a second
      * @param retry runs it again in the same period if the last run failed or died
@@ -141,16 +141,16 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     @JvmOverloads
     public fun jobs(prefix: String = ""): List<JobStatus> = blocking { client.jobs(prefix).map(::JobStatus) }
 
-    /** A reader-writer lock by name. Sends nothing. */
+    /** A reader-writer lock by name. Sends no request. */
     @JvmOverloads
     public fun rwLock(name: String, owner: Owner = Owner.SHARED): RwLock = RwLock(client.rwLock(name, owner.session, owner.ttl))
 
-    /** A semaphore by name. All clients must name the same number of permits. Sends nothing. */
+    /** A semaphore by name. All clients must name the same number of permits. Sends no request. */
     @JvmOverloads
     public fun semaphore(name: String, permits: Int, owner: Owner = Owner.SHARED): Semaphore =
         Semaphore(client.semaphore(name, permits, owner.session, owner.ttl))
 
-    /** An election by name. Sends nothing. */
+    /** An election by name. Sends no request. */
     @JvmOverloads
     public fun election(name: String, owner: Owner = Owner.SHARED): Election = Election(client.election(name, owner.session, owner.ttl))
 

@@ -19,13 +19,13 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
     /** The lease that [key] is attached to. */
     public val lease: Long get() = guard.lease.id
 
-    /** Whether the lock is held, judged by the local clock. */
+    /** Whether the lock is held, according to the local clock. */
     public val state: SessionState get() = guard.state
 
-    /** Whether the lock is held, judged by the local clock. */
+    /** Whether the lock is held, according to the local clock. */
     public val held: Boolean get() = guard.held
 
-    /** Throws [io.keystead.LockLostException] if the lock is no longer held, judged by the local clock. */
+    /** Throws [io.keystead.LockLostException] if the lock is no longer held, according to the local clock. */
     public fun check(): Unit = guard.check()
 
     /** Waits until the lock is lost or released, and returns why. */

@@ -7,8 +7,8 @@ import java.net.URI
 import java.net.URLDecoder
 
 /**
- * Lets grpc-java find a service's servers in the registry, by a target such as `keystead:///services/api`. The program must depend on gRPC
- * itself, and keep the client open for as long as it has such channels.
+ * Lets grpc-java find a service's servers in the registry, by a target such as `keystead:///services/api`. The application must depend on
+ * gRPC itself, and keep the client open for as long as it has such channels.
  *
  * ```java
  * NameResolverRegistry.getDefaultRegistry().register(new RegistryNameResolverProvider(client));
@@ -18,7 +18,7 @@ import java.net.URLDecoder
  * The last part of the service's name, here `api`, is the channel's authority, which TLS expects in the servers' certificates.
  * With a query such as `?tag=primary&tag=v2`, the channel has only the servers with all of these tags.
  *
- * @param scheme tells the providers of several clusters apart
+ * @param scheme distinguishes the providers of several clusters
  */
 public class RegistryNameResolverProvider @JvmOverloads constructor(private val client: Client, private val scheme: String = SCHEME) :
     NameResolverProvider() {

@@ -6,7 +6,7 @@ import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
 
 /**
- * Runs [work], which the program started at [place] and whose result it may never look at. Logs its failure, unless the program has
+ * Runs [work], which the application started at [place] and whose result it may never look at. Logs its failure, unless the application has
  * cancelled or closed it.
  */
 internal suspend fun loggingEnd(place: Place, work: suspend () -> Unit) {

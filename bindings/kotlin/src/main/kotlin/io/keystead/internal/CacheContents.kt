@@ -17,7 +17,8 @@ import java.util.concurrent.ConcurrentHashMap
 import kotlin.time.Duration
 
 /**
- * The keys of a [Cache]. Only the thread of the replies applies the answers of [subscription], in their order, so that the keys never go back.
+ * The keys of a [Cache]. Only the thread of the replies applies the responses of [subscription], in their order, so that the keys never go
+ * back.
  */
 internal class CacheContents(private val subscription: Handle) {
     /** For reads of one key, which take no lock. */
@@ -54,11 +55,11 @@ internal class CacheContents(private val subscription: Handle) {
         ended?.let { throw it }
     }
 
-    /** Applies an answer, unless it says that nothing has changed. */
+    /** Applies a response, unless it says that nothing has changed. */
     private fun applyIfAny(reply: Reply): Boolean =
         if (reply.failed && reply.error().kind == ErrorKind.DEADLINE_EXCEEDED) false else apply(reply)
 
-    /** Applies an answer. Returns false if the cache has ended. */
+    /** Applies a response. Returns false if the cache has ended. */
     fun apply(reply: Reply): Boolean {
         val events = runCatching { reply.read { events() } ?: throw KeysteadException.closed("cache") }
         events.onSuccess { synchronized(inOrder) { it.forEach(::apply) } }

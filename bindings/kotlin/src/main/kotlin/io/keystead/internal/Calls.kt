@@ -86,10 +86,10 @@ internal object Calls {
     private const val MOST_BATCH_BYTES = 1 shl 20
 }
 
-/** Runs the call and reads its answer. Cancelling the coroutine cancels the call. */
+/** Runs the call and reads its response. Cancelling the coroutine cancels the call. */
 internal suspend inline fun <T> Request.await(answer: Reply.() -> T): T = reply().read(answer)
 
-/** Runs a call whose answer says nothing. */
+/** Runs a call whose response says nothing. */
 internal suspend fun Request.done() = reply().throwFailure()
 
 /** Runs a call that releases something, and [then] if it succeeds. A cancelled coroutine stops waiting, but both still happen. */

@@ -21,7 +21,10 @@ internal class Connection {
         return closed.copy()
     }
 
-    /** Returns the warning for an object that the program asks for now, and may fail to keep. [consequence] says what happens to it then. */
+    /**
+     * Returns the warning for an object that the application asks for now, and may fail to keep. [consequence] says what happens to it
+     * then.
+     */
     fun leak(what: String, consequence: String) = Leak(Place(what), consequence)
 
     inner class Leak(val place: Place, private val consequence: String) {

@@ -39,7 +39,7 @@ internal class Holders {
 
 /**
  * Reports that [caller] is about to wait at [place] for its own guard. Fails if the guard is released only after that wait. Otherwise
- * warns, because the program may have passed the guard on.
+ * warns, because the application may have passed the guard on.
  */
 internal fun Guard.reportWaitOf(caller: Any?, place: Place) {
     val held = "The caller already holds ${place.what}, which it acquired at ${this.place.caller}. Locks are not reentrant"

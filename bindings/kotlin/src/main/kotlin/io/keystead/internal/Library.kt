@@ -6,7 +6,7 @@ import com.sun.jna.Platform
 import io.keystead.internal.uniffi.uniffiEnsureInitialized
 import java.io.File
 
-/** The native library in the jar, which has a folder for each platform. */
+/** The native library in the jar, which has a directory for each platform. */
 internal object Library {
     private const val NAME = "keystead_kotlin"
     private val file = System.mapLibraryName(NAME)

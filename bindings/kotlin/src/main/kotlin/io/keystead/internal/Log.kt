@@ -2,7 +2,7 @@ package io.keystead.internal
 
 import java.lang.System.Logger.Level
 
-/** The client's log. The program's logging framework receives it through `System.Logger`. */
+/** The client's log. The application's logging framework receives it through `System.Logger`. */
 internal object Log {
     private val logger = System.getLogger("io.keystead")
 
@@ -18,9 +18,9 @@ internal object Log {
     }
 }
 
-/** The stack at which the program asked for [what], such as `the lock "x"`. It must be created before the call suspends. */
+/** The stack at which the application asked for [what], such as `the lock "x"`. It must be created before the call suspends. */
 internal class Place(val what: String) : Throwable("$what was requested here") {
-    /** The program's own frame. */
+    /** The application's own frame. */
     val caller: StackTraceElement? get() = stackTrace.firstOrNull { frame -> LIBRARIES.none(frame.className::startsWith) }
 
     private companion object {

@@ -21,7 +21,7 @@ internal class Reply private constructor(val token: Long, val failed: Boolean, v
     private val array = answer
     private val buffer = ByteBuffer.wrap(answer).order(ByteOrder.LITTLE_ENDIAN)
 
-    /** Reads the answer, or throws the error that the reply has instead. */
+    /** Reads the response, or throws the error that the reply has instead. */
     inline fun <T> read(answer: Reply.() -> T): T {
         throwFailure()
         return answer()

@@ -106,7 +106,7 @@ internal object Threads {
     }
 }
 
-/** A thread that inherits nothing from the thread of the program that happens to create it. */
+/** A thread that inherits nothing from the thread of the application that happens to create it. */
 private fun daemon(name: String, task: Runnable) = Thread(null, task, name, 0, false).apply {
     isDaemon = true
     contextClassLoader = Threads::class.java.classLoader

@@ -9,10 +9,10 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 /**
  * Keeps ShedLock's locks in Keystead or etcd. The hosts' clocks need not agree.
  *
- * <p>A lock is a key with a lease. Its holder ends the lease when {@code lockAtMostFor} has passed, or after an unlock when
+ * <p>A lock is a key with a lease. Its holder revokes the lease when {@code lockAtMostFor} has passed, or after an unlock when
  * {@code lockAtLeastFor} has. If the holder is gone by then, the server ends it, which rounds those times up to whole seconds.
  *
- * <p>A call that the cluster does not answer throws {@link net.javacrumbs.shedlock.support.LockException}.
+ * <p>A call that the cluster does not respond throws {@link net.javacrumbs.shedlock.support.LockException}.
  */
 public final class KeysteadLockProvider implements ExtensibleLockProvider {
     /** What stands before a lock's name in its key, unless the constructor gets another prefix. */

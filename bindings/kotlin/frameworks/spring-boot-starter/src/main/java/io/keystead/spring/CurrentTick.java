@@ -7,7 +7,7 @@ import java.time.Instant;
  * What a method with {@link OncePerTick} is running for.
  *
  * @param time when the run was due
- * @param run takes the output to record, and tells whether this instance still has the run to itself
+ * @param run takes the output to record, and reports whether this instance still has the run to itself
  */
 public record CurrentTick(Instant time, JobRun run) {
     private static final ThreadLocal<CurrentTick> CURRENT = new ThreadLocal<>();

@@ -41,7 +41,7 @@ class HealthConfiguration {
         return new Answer(details.containsKey("error") ? "DOWN" : "UP", details);
     }
 
-    /** A read is denied to a deleted user as to any other. Only a call that needs the role root tells the two apart. */
+    /** A read is denied to a deleted user as to any other. Only a call that needs the role root distinguishes the two. */
     private static Optional<Throwable> missingUser(Client client) {
         var failure = client.withOptions(DEADLINE).async().getAuth().status().handle((status, error) -> error).join();
         var cause = failure instanceof CompletionException ? failure.getCause() : failure;

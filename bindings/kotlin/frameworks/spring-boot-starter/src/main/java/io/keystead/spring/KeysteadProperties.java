@@ -14,11 +14,11 @@ import org.springframework.boot.convert.DurationUnit;
 /**
  * The settings below {@code keystead}.
  *
- * @param profile A folder with endpoints and certificates, for what is missing here.
+ * @param profile A directory with endpoints and certificates, for what is missing here.
  * @param endpoints The members, such as http://10.0.0.1:2379. Without any and without a profile, the client reads the environment.
  * @param user The user's name. Needs a password.
  * @param password The user's password.
- * @param ca A file with the certificates of the authorities that the client trusts.
+ * @param ca A file with the certificates of the certificate authorities that the client trusts.
  * @param cert A file with the client's certificate. Needs a key.
  * @param key A file with the key of the client's certificate.
  * @param serverName The name that the server's certificate must have, if it is not that of the endpoint.
