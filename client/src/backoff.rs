@@ -16,6 +16,12 @@ pub(crate) const ATTEMPTS: Backoff = Backoff {
     max: Duration::from_secs(2),
 };
 
+/// Between attempts that the server refuses until an operator intervenes. Each may cost it a password check.
+pub(crate) const REFUSALS: Backoff = Backoff {
+    min: Duration::from_millis(250),
+    max: Duration::from_secs(4),
+};
+
 /// Between rounds of an optimistic transaction whose compare failed because another client wrote first.
 pub(crate) const CONTENTION: Backoff = Backoff {
     min: Duration::from_millis(1),

@@ -169,10 +169,11 @@ impl Client {
     /// Closes all sessions of this client and its clones, including those of locks and registrations, and waits until
     /// their leases are revoked. Call it before [`Client::close`], so that other clients need not wait for the leases
     /// to expire. Services are not registered again. An unfinished run of a job is lost, but its lease is left to expire, so
-    /// that its work has time to stop before the next run.
+    /// that its work has time to stop before the next run. Queue items that are being acknowledged or returned are
+    /// settled first, within the client's deadline.
     ///
     /// # Errors
-    /// A lease could not be revoked. It expires after its TTL.
+    /// A lease could not be revoked. The client keeps trying until it is closed; otherwise the lease expires.
     pub async fn end_sessions(&self) -> Result<()> {
         self.sessions.end().await
     }
@@ -182,6 +183,11 @@ impl Client {
     pub fn close(&self) {
         self.channel.close();
         self.watches.close();
+    }
+
+    /// The options that the client was created with.
+    pub(crate) fn connect_options(&self) -> &ConnectOptions {
+        &self.connect
     }
 
     /// The channel, for calls with their own options and for streams.

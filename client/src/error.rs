@@ -27,7 +27,8 @@ pub struct Error {
     pub kind: Kind,
     /// The gRPC status code from the server, or the corresponding code for a failure in the client or the network.
     pub code: Code,
-    /// The server's error text, unchanged, or a description of a failure in the client or the network.
+    /// The server's error text, or a description of a failure in the client or the network. For `PermissionDenied`,
+    /// the client appends the keys and the user: see [`Error::server_message`].
     pub message: String,
     /// Whether the call was applied. Reads are always `NotApplied`.
     pub outcome: Outcome,
@@ -122,6 +123,25 @@ impl Error {
     pub(crate) fn invalid(message: impl Into<String>) -> Error {
         Error::local(Kind::InvalidArgument, Code::InvalidArgument, message)
     }
+}
+
+/// Whether the failure may be transient. Some refusals are not, although their outcome is unknown. The alarm CORRUPT
+/// is: it also stops etcd's writes while a standby takes over.
+pub(crate) fn is_transient(error: &Error) -> bool {
+    !matches!(
+        error.kind,
+        Kind::NoSpace | Kind::TooLarge | Kind::PermissionDenied
+    ) && (error.retryable
+        || error.outcome == Outcome::Unknown
+        || matches!(
+            error.kind,
+            Kind::Unavailable | Kind::DeadlineExceeded | Kind::Corrupt
+        ))
+}
+
+/// Whether the server rejected the user or the user's permissions, which an operator can change at any time.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    matches!(error.kind, Kind::PermissionDenied | Kind::Unauthenticated)
 }
 
 impl fmt::Display for Error {

@@ -240,6 +240,7 @@ mod channel;
 mod classification;
 mod client;
 mod cluster;
+mod denial;
 mod election;
 mod endpoints;
 mod error;
@@ -260,10 +261,13 @@ mod recipes;
 mod registry;
 pub mod relay;
 mod session;
+#[cfg(all(test, unix))]
+mod simulation;
 mod status_codes;
 mod telemetry;
 #[doc(hidden)]
 pub mod text_file;
+mod time_limit;
 mod txn;
 mod watch;
 
@@ -317,6 +321,7 @@ pub use platform::public::*;
 pub use process::Process;
 pub use recipes::barrier::Barrier;
 pub use recipes::queue::Queue;
+pub use recipes::queue::item::{ClaimedItem, Delivery};
 pub use recipes::rwlock::RwLock;
 pub use recipes::semaphore::Semaphore;
 pub use registry::check::{Check, Probe};
@@ -327,6 +332,7 @@ pub use registry::host_name;
 pub use registry::location::{BadAddress, Host, Location};
 pub use registry::maintenance::mark::{MaintenanceMark, MaintenanceTarget};
 pub use registry::maintenance::operator::{MaintenanceEnded, MaintenanceStarted};
+pub use registry::raw_endpoint::RawEndpoint;
 pub use registry::registration::{Register, Registration};
 pub use registry::resolver::{Resolve, Resolver};
 pub use registry::services::Service;

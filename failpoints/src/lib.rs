@@ -119,6 +119,30 @@ pub enum Failpoint {
     KeepAbandonedKey,
     /// An acquisition with a time limit reports a lock as busy when the cluster does not answer.
     OutageAsBusy,
+    /// A `dequeue` that is cancelled after the removal does not return its item.
+    LoseCancelledItem,
+    /// After a lost response, a `dequeue` assumes that another consumer removed its item.
+    ForgetLostRemoval,
+    /// A `dequeue` with a time limit reports an empty queue when the cluster does not respond.
+    OutageAsEmpty,
+    /// A consumer takes every key below the queue's name for an item.
+    TakeForeignKey,
+    /// A waiter does not notice the release of a barrier that is held again.
+    MissBarrierRelease,
+    /// A semaphore ignores the smaller limits of other clients.
+    IgnoreSmallerLimit,
+    /// A reader does not wait for writers.
+    ReadBesideWriter,
+    /// A client with one endpoint opens its next keepalive stream on the silent connection.
+    KeepDeadConnection,
+    /// A waiter whose shared session expired fails instead of queueing again.
+    FailCutOffWaiter,
+    /// The keys of a lost session are left to expire.
+    KeepLostKey,
+    /// `stm` fails instead of running again after a compaction.
+    FailStmOnCompaction,
+    /// A cache or resolver ends when its permission is missing for a moment.
+    EndCacheOnRefusal,
     /// The client repeats a write that may have run.
     RetryUnknown,
     /// A `once` transaction marks its slot only if its compares succeed.
@@ -218,6 +242,18 @@ impl Failpoint {
         Failpoint::IgnoreRelease,
         Failpoint::KeepAbandonedKey,
         Failpoint::OutageAsBusy,
+        Failpoint::LoseCancelledItem,
+        Failpoint::ForgetLostRemoval,
+        Failpoint::OutageAsEmpty,
+        Failpoint::TakeForeignKey,
+        Failpoint::MissBarrierRelease,
+        Failpoint::IgnoreSmallerLimit,
+        Failpoint::ReadBesideWriter,
+        Failpoint::KeepDeadConnection,
+        Failpoint::FailCutOffWaiter,
+        Failpoint::KeepLostKey,
+        Failpoint::FailStmOnCompaction,
+        Failpoint::EndCacheOnRefusal,
         Failpoint::RetryUnknown,
         Failpoint::SlotInOneBranch,
         Failpoint::RetryInNewSlot,
@@ -296,6 +332,18 @@ impl Failpoint {
             Failpoint::IgnoreRelease => "ignore_release",
             Failpoint::KeepAbandonedKey => "keep_abandoned_key",
             Failpoint::OutageAsBusy => "outage_as_busy",
+            Failpoint::LoseCancelledItem => "lose_cancelled_item",
+            Failpoint::ForgetLostRemoval => "forget_lost_removal",
+            Failpoint::OutageAsEmpty => "outage_as_empty",
+            Failpoint::TakeForeignKey => "take_foreign_key",
+            Failpoint::MissBarrierRelease => "miss_barrier_release",
+            Failpoint::IgnoreSmallerLimit => "ignore_smaller_limit",
+            Failpoint::ReadBesideWriter => "read_beside_writer",
+            Failpoint::KeepDeadConnection => "keep_dead_connection",
+            Failpoint::FailCutOffWaiter => "fail_cut_off_waiter",
+            Failpoint::KeepLostKey => "keep_lost_key",
+            Failpoint::FailStmOnCompaction => "fail_stm_on_compaction",
+            Failpoint::EndCacheOnRefusal => "end_cache_on_refusal",
             Failpoint::RetryUnknown => "retry_unknown",
             Failpoint::SlotInOneBranch => "slot_in_one_branch",
             Failpoint::RetryInNewSlot => "retry_in_new_slot",

@@ -37,7 +37,9 @@ impl Reply {
         }
         if status.is_success() || status.is_redirection() {
             return match self.is_cut_off {
-                true => Err("the server closed the connection in the middle of its response".to_owned()),
+                true => {
+                    Err("the server closed the connection in the middle of its response".to_owned())
+                }
                 false => Ok(Answer::Healthy),
             };
         }

@@ -169,9 +169,10 @@ impl Contents {
         self.publish_position(&state, changed, restored);
     }
 
-    /// Records the error that interrupts the watch, or that it is connected again.
+    /// Records the error that interrupts the watch, or that it is connected again, and wakes the waiting readers.
     pub(super) fn set_interruption(&self, error: Option<Error>) {
         self.state.write().interruption = error;
+        self.position.send_modify(|_| {});
     }
 
     /// Closes the cache and drops its keys. Only the first error is kept.

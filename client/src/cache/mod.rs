@@ -64,7 +64,8 @@ impl CacheOptions {
 }
 
 /// A set of keys in memory. At any moment they are the keys of one revision. The cache follows the store and reconnects
-/// by itself. Clones share the same cache; [`Cache::close`], or dropping the last clone, ends it.
+/// by itself, also after a permission was missing; [`Cache::error`] says why it is stale meanwhile.
+/// Clones share the same cache; [`Cache::close`], or dropping the last clone, ends it.
 ///
 /// Reads need no call to the server and are as old as [`Cache::lag`] says. To see all earlier writes, call
 /// [`Cache::sync`] first. To see a write of a known revision, call [`Cache::reach`].
@@ -185,6 +186,34 @@ impl Cache {
         Lag {
             revision: self.0.reflector.contents().position().revision,
             ..self.0.reflector.watcher().lag()
+        }
+    }
+
+    /// Why the keys may be stale: the cluster is unreachable, the server refuses the user, or the cache has ended.
+    /// `None` while the cache follows the store. Makes no call to the server.
+    pub fn error(&self) -> Option<Error> {
+        let contents = self.0.reflector.contents();
+        contents
+            .read(|_| ())
+            .err()
+            .or_else(|| contents.interruption())
+    }
+
+    /// Waits until [`Cache::error`] differs from `seen`, and returns it.
+    ///
+    /// # Errors
+    /// The error with which the cache has ended.
+    pub async fn error_changed(&self, seen: Option<&Error>) -> Result<Option<Error>> {
+        let contents = self.0.reflector.contents();
+        let mut positions = contents.watch();
+        loop {
+            contents.read(|_| ())?;
+            let error = contents.interruption();
+            if error.as_ref() != seen {
+                return Ok(error);
+            }
+            // The sender is a field of `self`, so the channel is open.
+            let _ = positions.changed().await;
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tonic::Code;
 
 use super::contents::{Contents, Keys, detached_copy};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Result, is_refusal};
 use crate::watch::notice::{Event, Notice, ResetCause};
 use crate::watch::watcher::Watcher;
 
@@ -57,7 +57,8 @@ impl Reflector {
             }
         };
         if error.kind != Kind::Closed {
-            tracing::warn!(%error, "a cache stopped with an error");
+            let keys = &self.watcher.watch().keys.key;
+            tracing::warn!(?keys, %error, "a cache stopped with an error");
         }
         self.watcher.cancel();
         self.contents.end(error);
@@ -109,9 +110,23 @@ impl Reflector {
             }
             Notice::Progress { revision } => self.contents.progress(revision),
             Notice::Resumed { .. } => self.contents.set_interruption(None),
-            Notice::Disconnected { error } => self.contents.set_interruption(Some(error)),
+            Notice::Disconnected { error } => self.interrupt(error),
         }
         Ok(())
+    }
+
+    /// A refusal lasts until an operator intervenes, so it is logged once.
+    fn interrupt(&self, error: Error) {
+        if is_refusal(&error)
+            && !self
+                .contents
+                .interruption()
+                .is_some_and(|it| is_refusal(&it))
+        {
+            let keys = &self.watcher.watch().keys.key;
+            tracing::warn!(?keys, %error, "a cache or resolver is stale, because the server refuses it; retrying");
+        }
+        self.contents.set_interruption(Some(error));
     }
 
     fn check_size(&self, bytes: usize) -> Result<()> {

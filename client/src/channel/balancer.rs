@@ -264,6 +264,11 @@ impl Balancer {
         }
     }
 
+    /// Stops using all open connections.
+    pub(super) fn drop_connections(&self) {
+        self.state.lock().drop_connections();
+    }
+
     /// Whether new calls still use `connection`. Once they do not, they never will again.
     pub(super) fn uses(&self, connection: &Arc<Connection>) -> bool {
         self.state.lock().uses(connection)

@@ -94,7 +94,16 @@ impl Dialler {
     }
 
     async fn connect(&self, address: &Address) -> io::Result<Connection> {
+        #[cfg(all(test, unix))]
+        if let Some(socket) = super::in_memory::connect(address.name()) {
+            let dialled = Dialled::new(socket?, RegisteredDescriptor::new(&-1));
+            return self.handshake(dialled, address).await;
+        }
         let dialled = open_socket(&address.target, &self.encryption).await?;
+        self.handshake(dialled, address).await
+    }
+
+    async fn handshake(&self, dialled: Dialled, address: &Address) -> io::Result<Connection> {
         handshake(
             dialled,
             address,

@@ -22,6 +22,8 @@ mod dial;
 mod failure;
 mod frame;
 pub(crate) mod http1;
+#[cfg(all(test, unix))]
+pub(crate) mod in_memory;
 mod keepalive;
 mod login;
 pub(crate) mod rpc;
@@ -112,6 +114,7 @@ impl Channel {
         if configured.addresses.is_empty() && configured.services.is_empty() {
             return Err(Error::invalid("a client needs at least one endpoint"));
         }
+        warn_of_plain_text(options);
         let keepalive = Keepalive {
             interval: options.keepalive_interval,
             timeout: options.keepalive_timeout,
@@ -380,5 +383,17 @@ impl Channel {
     pub(crate) fn timeout_failure(&self) -> Failure {
         let unreachable = self.balancer.last_failure();
         unreachable.unwrap_or(Failure::TimedOut { sent: false })
+    }
+}
+
+/// Warns of an endpoint without a scheme in options with TLS files. It means `http://`, so the files are not used.
+fn warn_of_plain_text(options: &ConnectOptions) {
+    let has_tls = options.tls.ca.is_some() || options.tls.identity.is_some();
+    let is_bare = |it: &&String| !it.contains("://") && !it.starts_with("unix:");
+    if let Some(endpoint) = options.endpoints.iter().find(is_bare).filter(|_| has_tls) {
+        tracing::warn!(
+            endpoint,
+            "an endpoint without a scheme is not encrypted, although TLS is configured; write https:// before it"
+        );
     }
 }

@@ -95,10 +95,24 @@ impl<A> Receiver<A> {
         self.origin.balancer.uses(&self.origin.connection)
     }
 
-    /// Ejects the endpoint because of missing or wrong responses, if there are others to use.
+    /// Makes later calls use a new connection, because this one may be dead: a firewall can drop it without notice.
+    /// They go to another endpoint if there is one.
     pub(crate) fn eject_endpoint(&self) {
         if self.origin.balancer.endpoints() > 1 {
             self.origin.balancer.eject(&self.origin.connection);
+        } else if !failpoint!(KeepDeadConnection) {
+            self.origin
+                .balancer
+                .drop_connection(&self.origin.connection);
+        }
+    }
+
+    /// Like [`Receiver::eject_endpoint`], for a caller that has time for only one more attempt. If another connection
+    /// has replaced this one meanwhile, the same firewall may have dropped that too.
+    pub(crate) fn reconnect(&self) {
+        match self.shares_connection() {
+            true => self.eject_endpoint(),
+            false => self.origin.balancer.drop_connections(),
         }
     }
 }

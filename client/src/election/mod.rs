@@ -19,6 +19,7 @@ use crate::lock::queue;
 use crate::lock::queue_entry::oldest_entries;
 use crate::session::Session;
 use crate::session::source::SessionSource;
+use crate::txn::Txn;
 
 /// A named election. Candidates become leader in the order in which they campaigned. Candidates of a Go
 /// `concurrency.Election` with the same name are in the same queue.
@@ -107,6 +108,7 @@ impl Election {
             permits: 1,
             value,
             when_held,
+            with: Txn::default(),
         };
         let acquired = acquire(&self.client, &self.session_source, request).await?;
         Ok(acquired.map(Leadership))

@@ -14,8 +14,8 @@ use super::schedule::{Schedule, early};
 use super::store::Store;
 use super::tick::{Tick, Ticks};
 use crate::backoff::CONTENTION;
-use crate::error::{Error, Kind, Outcome, Result};
-use crate::lock::queue_entry::{is_transient, lost};
+use crate::error::{Error, Kind, Outcome, Result, is_transient};
+use crate::lock::queue_entry::lost;
 
 /// How much longer than a period a caller waits. Older clients keep the run of a dead process alive for a minute.
 const EXTRA_WAIT: Duration = Duration::from_secs(70);

@@ -75,7 +75,9 @@ impl Client {
     /// With the outcome `Unknown`, the keys may have been deleted or may still be.
     pub async fn delete_with(&self, delete: Delete) -> Result<DeleteResult> {
         let request = delete.into_request(self.keys());
-        let answer = self.call(&rpc::DELETE_RANGE, &request).await?;
+        let answer = self.call(&rpc::DELETE_RANGE, &request).await;
+        let answer =
+            answer.map_err(|error| self.explain(error, &request.key, &request.range_end))?;
         Ok(DeleteResult::new(answer, self.keys()))
     }
 }

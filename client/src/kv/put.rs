@@ -83,7 +83,8 @@ impl Client {
     /// value or lease must be kept. With the outcome `Unknown`, the key may have been written or may still be.
     pub async fn put_with(&self, put: Put) -> Result<PutResult> {
         let request = put.into_request(self.keys());
-        let answer = self.call(&rpc::PUT, &request).await?;
+        let answer = self.call(&rpc::PUT, &request).await;
+        let answer = answer.map_err(|error| self.explain(error, &request.key, &Bytes::new()))?;
         Ok(PutResult::new(answer, self.keys()))
     }
 }

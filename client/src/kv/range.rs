@@ -173,7 +173,9 @@ impl Client {
             ..options
         };
         let request = range.into_request(self.keys());
-        let answer = self.channel().call(&rpc::RANGE, &request, &options).await?;
+        let answer = self.channel().call(&rpc::RANGE, &request, &options).await;
+        let answer =
+            answer.map_err(|error| self.explain(error, &request.key, &request.range_end))?;
         Ok(RangeResult::new(answer, self.keys()))
     }
 }

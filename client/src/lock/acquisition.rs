@@ -2,25 +2,21 @@
 //! the end, even when the caller drops the future, so that it can remove the key itself. The same task then watches the
 //! holder's key.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tonic::Code;
+use tokio::time::sleep;
 
 use super::guard::Guard;
-use super::queue_entry::{
-    LATE_APPLY_LIMIT, QueueEntry, SHORT_QUEUE, create_revision, is_transient, oldest_entries,
-    remove_key,
-};
+use super::queue_entry::{LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, remove_key};
 use super::turn::Place;
+use super::value::stated_permits;
 use crate::backoff::ATTEMPTS;
-use crate::channel::Effect;
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result};
+use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range};
@@ -28,12 +24,9 @@ use crate::session::names::Name;
 use crate::session::source::SessionSource;
 use crate::session::state::Loss;
 use crate::session::task::{SessionHandle, session_lost};
+use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
-
-/// How long after its time limit an acquisition waits for the cluster's response. It is enough for the election of a
-/// new leader, and lets a short limit succeed on a slow cluster.
-const OVERTIME: Duration = Duration::from_secs(3);
 
 /// What to do when the lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +40,7 @@ pub(crate) enum WhenHeld {
 }
 
 /// What to acquire.
+#[derive(Clone)]
 pub(crate) struct AcquireRequest {
     /// The prefix under which the key is created.
     pub prefix: Bytes,
@@ -57,6 +51,8 @@ pub(crate) struct AcquireRequest {
     /// The value of the key.
     pub value: Bytes,
     pub when_held: WhenHeld,
+    /// Further conditions for creating the key, and writes that are applied with it. Conditions need `GiveUp`.
+    pub with: Txn,
 }
 
 /// Acquires what `request` describes, with the session of `session_source`. `None` when another client holds it and the
@@ -66,36 +62,62 @@ pub(crate) async fn acquire(
     session_source: &SessionSource,
     request: AcquireRequest,
 ) -> Result<Option<Guard>> {
-    let WhenHeld::WaitFor(limit) = request.when_held else {
-        return start(client, session_source, request, None).await;
+    let limit = match request.when_held {
+        WhenHeld::WaitFor(limit) => TimeLimit::after(limit),
+        WhenHeld::Wait | WhenHeld::GiveUp => TimeLimit::NONE,
     };
-    // A limit beyond the clock's range is none.
-    let deadline = Instant::now().checked_add(limit);
-    let acquired = start(client, session_source, request, deadline);
-    let cause = match timeout(limit.saturating_add(OVERTIME), acquired).await {
-        Ok(Err(error)) if error.kind == Kind::DeadlineExceeded => error,
-        Ok(answered) => return answered,
-        Err(_) => Error::new(client.channel().timeout_failure(), Effect::Read, ""),
-    };
-    if failpoint!(OutageAsBusy) {
-        return Ok(None);
+    let acquired = across_sessions(client, session_source, &request, limit);
+    match limit.enforce(client, "the lock is free", acquired).await {
+        Err(error)
+            if error.kind == Kind::Unavailable
+                && matches!(request.when_held, WhenHeld::WaitFor(_))
+                && failpoint!(OutageAsBusy) =>
+        {
+            Ok(None)
+        }
+        result => result,
     }
-    // Callers of `lock_within` take `DeadlineExceeded` for a lock that is held.
-    Err(Error {
-        kind: Kind::Unavailable,
-        code: Code::Unavailable,
-        message: format!("cannot determine whether the lock is free: {}", cause.message),
-        ..cause
-    })
 }
 
-async fn start(
+/// A waiter holds nothing. So if an outage costs it the client's shared session, it queues again with the next one.
+async fn across_sessions(
     client: &Client,
-    session_source: &SessionSource,
-    request: AcquireRequest,
-    deadline: Option<Instant>,
+    source: &SessionSource,
+    request: &AcquireRequest,
+    limit: TimeLimit,
 ) -> Result<Option<Guard>> {
-    let session = session_source.handle(client).await?;
+    let mut session = source.handle(client).await?;
+    let mut is_first = true;
+    loop {
+        let error = match attempt(client, &session, request.clone(), limit).await {
+            Err(error) if matches!(source, SessionSource::Shared(_)) => error,
+            result => return result,
+        };
+        let may_queue_again = match session.validity().state().loss() {
+            Some(loss) => matches!(loss, Loss::Expired | Loss::Paused | Loss::Forgotten),
+            // The lease is gone, as after a restore, and no renewal has found that out yet.
+            None => error.kind == Kind::LeaseNotFound && is_first,
+        };
+        if !may_queue_again || session.is_closed() || failpoint!(FailCutOffWaiter) {
+            return Err(error);
+        }
+        client.sessions().retire(&session);
+        drop(session);
+        is_first = false;
+        let next = || async { source.handle(client).await.map(Some) };
+        session = match request.when_held {
+            WhenHeld::GiveUp => source.handle(client).await?,
+            _ => TimeLimit::NONE.repeat(client, "", next).await?,
+        };
+    }
+}
+
+async fn attempt(
+    client: &Client,
+    session: &Arc<SessionHandle>,
+    request: AcquireRequest,
+    limit: TimeLimit,
+) -> Result<Option<Guard>> {
     let (reply, acquired) = oneshot::channel();
     let acquisition = Acquisition {
         client: client.clone(),
@@ -106,10 +128,10 @@ async fn start(
         permits: request.permits,
         value: request.value,
         when_held: request.when_held,
-        deadline,
+        with: request.with,
+        limit,
     };
     session.run(acquisition.run(reply));
-    drop(session);
     acquired
         .await
         .unwrap_or_else(|_| Err(session_lost(Loss::Revoked)))
@@ -123,8 +145,8 @@ struct Acquisition {
     permits: usize,
     value: Bytes,
     when_held: WhenHeld,
-    /// When to stop waiting.
-    deadline: Option<Instant>,
+    with: Txn,
+    limit: TimeLimit,
 }
 
 /// The key is in the queue.
@@ -177,15 +199,9 @@ impl Acquisition {
 
     /// Waits for the entry's turn until the deadline, and returns whether the entry owns the lock.
     async fn wait(&self, entry: &QueueEntry, place: Place) -> Result<bool> {
-        let deadline = async {
-            match self.deadline {
-                Some(deadline) => sleep_until(deadline).await,
-                None => pending().await,
-            }
-        };
         tokio::select! {
             turn = entry.wait_for_turn(place) => return turn.map(|()| true),
-            () = deadline => {}
+            () = self.limit.passed() => {}
         }
         // A watch is silent in an outage too, so only a read shows that the lock is still held.
         entry.owns_now().await
@@ -239,6 +255,7 @@ impl Acquisition {
             let all = KeyRange::prefix(self.contenders.clone());
             when.push(Compare::create_revision(Bytes::new(), Relation::Equal, 0).over(all));
         }
+        when.extend(self.with.when.iter().cloned());
         let put = Put {
             lease: self.session.validity().lease(),
             ..Put::new(key.clone(), self.value.clone())
@@ -247,11 +264,32 @@ impl Acquisition {
             keys_only: true,
             ..Range::new(KeyRange::key(key))
         };
-        let limit = self.permits + SHORT_QUEUE;
-        let oldest = || Op::Range(oldest_entries(&self.contenders, limit, Order::Ascending));
+        let oldest = || Op::Range(contenders(&self.contenders, self.permits, Order::Ascending));
+        let then = [Op::Put(put), oldest()].into_iter();
         Txn::when(when)
-            .then([Op::Put(put), oldest()])
+            .then(then.chain(self.with.then.iter().cloned()))
             .otherwise([Op::Range(own), oldest()])
+    }
+
+    /// Logs what makes this request wait for a reason that its caller cannot expect.
+    fn warn_of_conflicts(&self, entries: &[KeyValue]) {
+        let lock = &self.contenders;
+        if let Some(KeyValue { key, .. }) = entries.iter().find(|kv| !is_entry(lock, &kv.key)) {
+            tracing::warn!(
+                ?lock,
+                ?key,
+                "a key below the name of a lock counts as its holder; rename the lock or that key"
+            );
+        }
+        let mut stated = entries.iter().filter_map(|kv| stated_permits(&kv.value));
+        if let Some(other) = stated.find(|it| *it != self.permits && self.permits > 1) {
+            tracing::warn!(
+                ?lock,
+                permits = self.permits,
+                other,
+                "another client uses this semaphore with a different number of permits; the smaller limit applies"
+            );
+        }
     }
 
     fn read(&self, done: &TxnResult, may_be_created_late: bool) -> Result<Option<Enqueued>> {
@@ -261,6 +299,7 @@ impl Acquisition {
                 "the response to the transaction lacks results",
             ));
         };
+        self.warn_of_conflicts(&oldest.kvs);
         let create_revision = if done.succeeded {
             done.header.revision
         } else {
@@ -293,4 +332,16 @@ impl Acquisition {
         };
         Ok(Some(Enqueued { entry, place }))
     }
+}
+
+/// Whether `key` has the form of an entry in the queue below `prefix`: a lease or a time, in a reader-writer lock after
+/// `read/` or `write/`.
+fn is_entry(prefix: &[u8], key: &[u8]) -> bool {
+    let own = key.strip_prefix(prefix).unwrap_or(key);
+    let own = own
+        .strip_prefix(b"read/")
+        .or(own.strip_prefix(b"write/"))
+        .unwrap_or(own);
+    own.iter()
+        .all(|byte| byte.is_ascii_hexdigit() || *byte == b'-')
 }

@@ -84,6 +84,11 @@ impl Guard {
         self.entry.session.validity().lease()
     }
 
+    /// The TTL that the server granted to that lease.
+    pub fn ttl(&self) -> Duration {
+        self.entry.session.validity().ttl()
+    }
+
     /// A compare that holds as long as the lock is held, for your own transactions. Prefer [`Guard::txn`], which
     /// reports a lost lock as `LockLost` and not as a failed compare.
     pub fn owner(&self) -> Compare {
@@ -215,17 +220,21 @@ impl Guard {
         }
     }
 
-    /// Releases the lock in the session's task and passes the outcome to `report`. Only the first call does so: after it,
-    /// the key's name may belong to another guard.
+    /// Releases the lock in the session's task and passes the outcome to `report`.
     fn give_back(&self, report: impl FnOnce(Result<bool>) + Send + 'static) {
+        if let Some(entry) = self.take_entry() {
+            entry.release_in_background(report);
+        }
+    }
+
+    /// Ends the hold and returns the entry, which the caller must remove. Only the first call does so: after it, the
+    /// key's name may belong to another guard.
+    pub(crate) fn take_entry(&self) -> Option<QueueEntry> {
         if self.released.swap(true, Ordering::Relaxed) {
-            return;
+            return None;
         }
         self.tenure.end();
-        let entry = self.entry.clone();
-        self.entry
-            .session
-            .run(async move { report(entry.release().await) });
+        Some(self.entry.clone())
     }
 }
 

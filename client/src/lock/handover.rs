@@ -9,10 +9,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::list::LockClient;
-use super::queue_entry::is_transient;
 use super::value::handover_lease;
 use crate::client::Client;
-use crate::error::{Kind, Result};
+use crate::error::{Kind, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;

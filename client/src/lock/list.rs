@@ -21,6 +21,9 @@ pub struct LockQueue {
     pub holders: Vec<LockClient>,
     /// The clients that wait for it, in the order in which they get it.
     pub waiters: Vec<LockClient>,
+    /// Other keys below the lock's name that are older than one of its waiters, such as data or the holders of a lock
+    /// with a longer name. They count as holders, so a lock with such keys may have waiters and no holder.
+    pub blockers: Vec<Bytes>,
 }
 
 /// A client that holds a lock or waits for it.
@@ -29,6 +32,8 @@ pub struct LockClient {
     /// Its process. `None` for users of Go's packages and for candidates of an election, whose keys have no room for
     /// it.
     pub process: Option<Process>,
+    /// The value of its key if that does not describe a process: what a candidate has proclaimed. Otherwise empty.
+    pub value: Bytes,
     /// Its key in the queue. Deleting the key hands the lock over at once; [`Client::take_away`] waits for the holder.
     pub key: Bytes,
     /// The lease of its session, or that of the handover while the lock is being taken away.
@@ -44,6 +49,14 @@ impl LockClient {
     }
 }
 
+/// The keys below the name of a lock.
+#[derive(Default)]
+struct Keys {
+    entries: Vec<Entry>,
+    /// The create revisions and names of the keys that are not its entries.
+    others: Vec<(i64, Bytes)>,
+}
+
 /// A key of a queue.
 struct Entry {
     sharing: Sharing,
@@ -52,7 +65,7 @@ struct Entry {
 
 impl Client {
     /// Lists the locks whose names begin with `prefix` and that are held, with their holders and waiting clients. It
-    /// reads all keys with this prefix, at one revision.
+    /// reads all keys with this prefix.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -66,15 +79,53 @@ impl Client {
     /// # Errors
     /// See [`Client::range`].
     pub async fn locks(&self, prefix: impl Into<Bytes>) -> Result<Vec<LockQueue>> {
-        let mut scan = self.scan(Scan::new(KeyRange::prefix(prefix)));
-        let mut queues: BTreeMap<Bytes, Vec<Entry>> = BTreeMap::new();
+        let keys = KeyRange::prefix(prefix);
+        let mut queues = Queues::default();
+        let mut scan = self.scan(Scan::new(keys.clone()));
         while let Some(kv) = scan.next().await? {
-            if let Some((name, entry)) = read(&kv) {
-                queues.entry(name).or_default().push(entry);
+            queues.add_entry(&kv);
+        }
+        // A second pass, because a key may precede the entries of its lock, and the keys may not fit in memory.
+        let mut scan = self.scan(Scan {
+            keys_only: true,
+            ..Scan::new(keys)
+        });
+        while !queues.0.is_empty()
+            && let Some(kv) = scan.next().await?
+        {
+            queues.add_other(&kv);
+        }
+        Ok(queues.into_locks())
+    }
+}
+
+#[derive(Default)]
+struct Queues(BTreeMap<Bytes, Keys>);
+
+impl Queues {
+    /// Call it in key order.
+    fn add_entry(&mut self, kv: &KeyValue) {
+        if let Some((name, entry)) = read(kv) {
+            self.0.entry(name).or_default().entries.push(entry);
+        }
+    }
+
+    /// Adds `kv` to each lock above it whose entry it is not.
+    fn add_other(&mut self, kv: &KeyValue) {
+        for (slash, _) in kv.key.iter().enumerate().filter(|(_, byte)| **byte == b'/') {
+            if let Some(Keys { entries, others }) = self.0.get_mut(&kv.key[..slash])
+                && entries
+                    .binary_search_by(|it| it.client.key.cmp(&kv.key))
+                    .is_err()
+            {
+                others.push((kv.create_revision, Bytes::copy_from_slice(&kv.key)));
             }
         }
-        let queues = queues.into_iter();
-        Ok(queues.map(|(name, entries)| queue(name, entries)).collect())
+    }
+
+    fn into_locks(self) -> Vec<LockQueue> {
+        let queues = self.0.into_iter();
+        queues.map(|(name, keys)| queue(name, keys)).collect()
     }
 }
 
@@ -103,6 +154,9 @@ fn read(kv: &KeyValue) -> Option<(Bytes, Entry)> {
     };
     let name = queue.slice(..queue.strip_suffix(part.as_bytes())?.len());
     let client = LockClient {
+        value: value
+            .as_ref()
+            .map_or_else(|| kv.value.clone(), |_| Bytes::new()),
         process: value.map(|value| value.process),
         key: kv.key.clone(),
         lease: kv.lease,
@@ -121,27 +175,46 @@ fn of_go(queue: &[u8], own: &[u8]) -> Option<Sharing> {
     }
 }
 
-fn queue(name: Bytes, mut entries: Vec<Entry>) -> LockQueue {
+fn queue(
+    name: Bytes,
+    Keys {
+        mut entries,
+        mut others,
+    }: Keys,
+) -> LockQueue {
     entries.sort_by_key(|entry| entry.client.fencing_token);
-    let mut lock = LockQueue {
-        name,
-        holders: Vec::new(),
-        waiters: Vec::new(),
-    };
-    let mut writers = 0;
+    others.sort();
+    let of_writers = [&name[..], b"/write/"].concat();
+    let (mut holders, mut waiters) = (Vec::new(), Vec::new());
+    let (mut writers, mut smallest_limit, mut blocking) = (0, usize::MAX, 0);
     for (older, Entry { sharing, client }) in entries.into_iter().enumerate() {
+        let others =
+            &others[..others.partition_point(|(created, _)| *created < client.fencing_token)];
+        smallest_limit = smallest_limit.min(sharing.permits().unwrap_or(usize::MAX));
         let holds = match sharing {
-            Sharing::Exclusive | Sharing::Write => older == 0,
-            Sharing::Permits(permits) => older < permits.get() as usize,
-            Sharing::Read => writers == 0,
+            Sharing::Read => {
+                writers == 0 && !others.iter().any(|(_, key)| key.starts_with(&of_writers))
+            }
+            _ => older + others.len() < smallest_limit,
         };
         writers += usize::from(sharing == Sharing::Write);
-        match holds {
-            true => lock.holders.push(client),
-            false => lock.waiters.push(client),
+        if holds {
+            holders.push(client);
+        } else {
+            blocking = others.len();
+            waiters.push(client);
         }
     }
-    lock
+    LockQueue {
+        name,
+        holders,
+        waiters,
+        blockers: others
+            .into_iter()
+            .take(blocking)
+            .map(|(_, key)| key)
+            .collect(),
+    }
 }
 
 #[cfg(test)]
@@ -150,7 +223,7 @@ mod tests {
 
     /// The holders and the waiters by the last part of their keys, for keys in the order of their creation.
     fn listed(kvs: &[(&'static str, i64, &str)]) -> Vec<String> {
-        let mut queues: BTreeMap<Bytes, Vec<Entry>> = BTreeMap::new();
+        let mut stored = Vec::new();
         for (revision, (key, lease, sharing)) in kvs.iter().enumerate() {
             let value = match *sharing {
                 "" => String::new(),
@@ -165,22 +238,27 @@ mod tests {
                 create_revision: revision as i64 + 1,
                 ..KeyValue::default()
             };
-            if let Some((name, entry)) = read(&kv) {
-                queues.entry(name).or_default().push(entry);
-            }
+            stored.push(kv);
         }
+        stored.sort_by_key(|kv| kv.key.clone());
+        let mut queues = Queues::default();
+        stored.iter().for_each(|kv| queues.add_entry(kv));
+        stored.iter().for_each(|kv| queues.add_other(kv));
         let tokens = |clients: Vec<LockClient>| {
             let tokens = clients.iter().map(|client| client.fencing_token);
             tokens.collect::<Vec<_>>()
         };
-        let locks = queues.into_iter().map(|(name, entries)| {
-            let lock = queue(name, entries);
+        let locks = queues.into_locks().into_iter().map(|lock| {
+            let blockers = lock
+                .blockers
+                .iter()
+                .map(|key| format!(" {}", key.escape_ascii()));
             let name = String::from_utf8_lossy(&lock.name).into_owned();
             format!(
                 "{name} {:?} {:?}",
                 tokens(lock.holders),
                 tokens(lock.waiters)
-            )
+            ) + &String::from_iter(blockers)
         });
         locks.collect()
     }
@@ -206,6 +284,21 @@ mod tests {
         ];
         assert_eq!(listed(&rwlock), ["t [1, 2] [3, 4]"]);
         assert_eq!(listed(&rwlock[2..]), ["t [1] [2]"]);
+    }
+
+    #[test]
+    fn a_client_behind_another_key_or_a_smaller_limit_is_a_waiter() {
+        let stored = [
+            ("x/last-run", 0, ""),
+            ("x/2a", 0x2a, ""),
+            ("x/later", 0, ""),
+        ];
+        assert_eq!(listed(&stored), ["x [] [2] x/last-run"]);
+        let nested = [("x/y/2b", 0x2b, ""), ("x/2a", 0x2a, "")];
+        assert_eq!(listed(&nested), ["x [] [2] x/y/2b", "x/y [1] []"]);
+        let (two, five) = (r#"{"permits":2}"#, r#"{"permits":5}"#);
+        let semaphore = [("s/1", 1, two), ("s/2", 2, five), ("s/3", 3, five)];
+        assert_eq!(listed(&semaphore), ["s [1, 2] [3]"]);
     }
 
     #[test]

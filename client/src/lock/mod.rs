@@ -26,6 +26,7 @@ use crate::client::Client;
 use crate::error::{Error, Kind, Result};
 use crate::session::Session;
 use crate::session::source::SessionSource;
+use crate::txn::Txn;
 use acquisition::{AcquireRequest, WhenHeld, acquire};
 use guard::Guard;
 use value::Sharing;
@@ -83,9 +84,10 @@ impl Lock {
     /// owner later.
     ///
     /// # Errors
-    /// `LeaseNotFound`: the session was lost while waiting. `LockLost`: the key was removed while waiting.
     /// `Unavailable` and similar: the request could not be queued within the client's deadline. Once it is queued,
-    /// transient failures are retried.
+    /// transient failures are retried, and after an outage longer than the TTL it queues again. `LockLost`: its key was
+    /// deleted while it waited. `LeaseNotFound`: its lease was revoked, or the session of [`Lock::with_session`] was
+    /// lost.
     pub async fn lock(&self) -> Result<LockGuard> {
         match self.acquire(WhenHeld::Wait).await? {
             Some(guard) => Ok(guard),
@@ -130,6 +132,7 @@ impl Lock {
             permits: 1,
             value: value::value(&self.client, Sharing::Exclusive),
             when_held,
+            with: Txn::default(),
         };
         let acquired = acquire(&self.client, &self.session_source, request).await?;
         Ok(acquired.map(LockGuard))

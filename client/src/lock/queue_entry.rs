@@ -12,15 +12,17 @@ use tokio::time::sleep;
 use tonic::Code;
 
 use super::turn::{Ahead, Place};
+use super::value::stated_permits;
 use super::wait::until_deleted;
 use crate::backoff::ATTEMPTS;
 use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result};
+use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::range::{Order, Range, Sort, SortBy};
 use crate::session::names::Name;
+use crate::session::state::Loss;
 use crate::session::task::SessionHandle;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn};
@@ -30,15 +32,15 @@ use crate::txn::{Op, OpResult, Txn};
 pub(crate) const LATE_APPLY_LIMIT: Duration = Duration::from_secs(15);
 /// A client watches a whole queue only while at most this many entries wait ahead of its own. So a release wakes a few
 /// clients, however long the queue is.
-pub(super) const SHORT_QUEUE: usize = 8;
+const SHORT_QUEUE: usize = 8;
 
 /// A key that exists in the queue.
 #[derive(Clone)]
-pub(super) struct QueueEntry {
+pub(crate) struct QueueEntry {
     pub(super) client: Client,
     pub(super) session: Arc<SessionHandle>,
     pub(super) name: Name,
-    pub(super) key: Bytes,
+    pub(crate) key: Bytes,
     pub(super) create_revision: i64,
     /// The prefix of the keys that compete with it.
     pub(super) contenders: Bytes,
@@ -50,7 +52,7 @@ pub(super) struct QueueEntry {
 
 impl QueueEntry {
     /// A compare that holds while the entry exists.
-    pub(super) fn owner(&self) -> Compare {
+    pub(crate) fn owner(&self) -> Compare {
         Compare::create_revision(self.key.clone(), Relation::Equal, self.create_revision)
     }
 
@@ -121,10 +123,9 @@ impl QueueEntry {
             keys_only: true,
             ..Range::new(KeyRange::key(self.key.clone()))
         };
-        let limit = self.permits + SHORT_QUEUE;
         let older = Range {
             max_create_revision: self.create_revision - 1,
-            ..oldest_entries(&self.contenders, limit, Order::Descending)
+            ..contenders(&self.contenders, self.permits, Order::Descending)
         };
         let read = Txn::when([]).then([Op::Range(own), Op::Range(older)]);
         let done = self.client.txn(read).await?;
@@ -154,26 +155,36 @@ impl QueueEntry {
         let older = entries
             .iter()
             .filter(|kv| kv.create_revision < self.create_revision);
+        let stated = older
+            .clone()
+            .filter_map(|kv| Some((kv.key.clone(), stated_permits(&kv.value)?)));
         let ahead = Ahead {
             revision,
+            limits: stated.filter(|(_, it)| *it < self.permits).collect(),
             older: older.map(|kv| kv.key.clone()).collect(),
             own: self.key.clone(),
             permits: self.permits,
             own_is_watched: self.key.starts_with(&self.contenders),
         };
-        if ahead.older.len() < self.permits {
+        if ahead.has_room() {
             Place::Owner
         } else {
             Place::Behind(ahead)
         }
     }
 
+    /// Releases the entry in the session's task, and passes the outcome to `report`.
+    pub(crate) fn release_in_background(self, report: impl FnOnce(Result<bool>) + Send + 'static) {
+        let session = self.session.clone();
+        session.run(async move { report(self.release().await) });
+    }
+
     /// Removes the entry, but not a later key of the same name. Returns true if it existed.
     ///
     /// # Errors
-    /// `LockLost`: the session has ended. Transient failures are retried until then. After a refusal, the removal
-    /// continues in the background.
-    pub(super) async fn release(self) -> Result<bool> {
+    /// `LockLost`: the session has ended. Transient failures are retried until then. After a loss or a refusal,
+    /// the removal continues in the background.
+    async fn release(self) -> Result<bool> {
         let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
         let ours = (!failpoint!(UnlockByKeyAlone)).then(|| self.owner());
         let txn = Txn::when(ours).then([delete]);
@@ -181,6 +192,10 @@ impl QueueEntry {
         let mut unknown = false;
         loop {
             if let Some(loss) = self.session.validity().state().loss() {
+                // An outage extends the lease, and other users of the session may keep it from being revoked.
+                if matches!(loss, Loss::Expired | Loss::Paused) && !failpoint!(KeepLostKey) {
+                    self.remove_key(&[Duration::ZERO]);
+                }
                 return Err(lost(loss));
             }
             match self.client.txn(txn.clone()).await {
@@ -205,7 +220,7 @@ impl QueueEntry {
     }
 
     /// Frees the key's name for reuse, at once or when no late request can create the key again.
-    fn forget(&self) {
+    pub(crate) fn forget(&self) {
         if !self.may_be_created_late {
             self.session.names().free(&self.name);
             return;
@@ -220,7 +235,7 @@ impl QueueEntry {
 
 /// Deletes the key of `name` in the background, once after each of `delays`, and then frees the name for reuse. Use it
 /// when an acquisition has an unknown outcome: the key may exist already, or may still be created within
-/// [`LATE_APPLY_LIMIT`]. A deletion that fails is repeated for as long as the session lasts.
+/// [`LATE_APPLY_LIMIT`]. A deletion that fails is repeated while the session is renewed or the cluster is unreachable.
 pub(super) fn remove_key(
     client: &Client,
     session: &Arc<SessionHandle>,
@@ -247,7 +262,7 @@ pub(super) fn remove_key(
                 if error.kind == Kind::PermissionDenied {
                     break;
                 }
-                if !is_renewed() {
+                if !is_renewed() && !is_transient(&error) {
                     return;
                 }
                 failures = failures.saturating_add(1);
@@ -270,18 +285,13 @@ pub(crate) fn lost(why: impl std::fmt::Display) -> Error {
     Error::local(Kind::LockLost, Code::Aborted, message)
 }
 
-/// Whether the failure may be transient. Some refusals are not, although their outcome is unknown. The alarm CORRUPT is:
-/// it also stops etcd's writes while a standby takes over.
-pub(crate) fn is_transient(error: &Error) -> bool {
-    !matches!(
-        error.kind,
-        Kind::NoSpace | Kind::TooLarge | Kind::PermissionDenied
-    ) && (error.retryable
-        || error.outcome == Outcome::Unknown
-        || matches!(
-            error.kind,
-            Kind::Unavailable | Kind::DeadlineExceeded | Kind::Corrupt
-        ))
+/// Reads as many entries below `prefix` as a short queue has. The entries of a semaphore state its permits in their
+/// values.
+pub(super) fn contenders(prefix: &Bytes, permits: usize, order: Order) -> Range {
+    Range {
+        keys_only: permits == 1,
+        ..oldest_entries(prefix, permits + SHORT_QUEUE, order)
+    }
 }
 
 /// The `count` oldest entries below `prefix`, or the newest for `Order::Descending`.

@@ -118,17 +118,11 @@ impl Tenure {
         }
         match change {
             Some(KeyChange::Gone(loss)) => {
-                tracing::warn!(
-                    ?key,
-                    "a lock was lost: its key was deleted or replaced"
-                );
+                tracing::warn!(?key, "a lock was lost: its key was deleted or replaced");
                 self.publish(loss, Some(Moment::now()));
             }
             Some(KeyChange::TakenAway { lease }) => {
-                tracing::warn!(
-                    ?key,
-                    "a lock was lost: an operator released it"
-                );
+                tracing::warn!(?key, "a lock was lost: an operator released it");
                 self.publish(Loss::Revoked, None);
                 let asked = Moment::now();
                 if let Ok(lease) = Box::pin(client.time_to_live(lease)).await {

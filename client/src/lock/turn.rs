@@ -42,6 +42,8 @@ pub(super) struct Ahead {
     pub(super) revision: i64,
     /// Their keys.
     pub(super) older: Vec<Bytes>,
+    /// Those of them that state fewer permits than this entry, with their numbers. The smallest limit applies.
+    pub(super) limits: Vec<(Bytes, usize)>,
     /// The key of the waiting entry.
     pub(super) own: Bytes,
     /// The waiting entry owns the lock when fewer entries than this are older.
@@ -52,6 +54,13 @@ pub(super) struct Ahead {
 }
 
 impl Ahead {
+    /// Whether one more holder exceeds neither this entry's limit nor that of an older one.
+    pub(super) fn has_room(&self) -> bool {
+        let limits = self.limits.iter().map(|(_, permits)| *permits);
+        let smallest = limits.min().filter(|_| !failpoint!(IgnoreSmallerLimit));
+        self.older.len() < smallest.unwrap_or(self.permits)
+    }
+
     /// The place after `deletions`, which must be all that followed `revision`, in order.
     pub(super) fn after<'a>(mut self, deletions: impl Iterator<Item = &'a Deletion>) -> Place {
         for Deletion { revision, keys } in deletions {
@@ -59,9 +68,10 @@ impl Ahead {
                 return Place::Gone;
             }
             self.older.retain(|key| !keys.contains(key));
+            self.limits.retain(|(key, _)| !keys.contains(key));
             self.revision = *revision;
         }
-        if self.older.len() >= self.permits {
+        if !self.has_room() {
             Place::Behind(self)
         } else if self.own_is_watched {
             Place::Owner
@@ -80,6 +90,7 @@ mod tests {
         Ahead {
             revision: 5,
             older: older.iter().copied().map(Bytes::from).collect(),
+            limits: Vec::new(),
             own: "own".into(),
             permits,
             own_is_watched: true,

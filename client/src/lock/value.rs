@@ -39,6 +39,15 @@ pub(crate) enum Sharing {
 }
 
 impl Sharing {
+    /// How many holders there may be. `None` for any number of readers.
+    pub(super) fn permits(self) -> Option<usize> {
+        match self {
+            Sharing::Exclusive | Sharing::Write => Some(1),
+            Sharing::Permits(permits) => Some(permits.get() as usize),
+            Sharing::Read => None,
+        }
+    }
+
     fn is_exclusive(&self) -> bool {
         *self == Sharing::Exclusive
     }
@@ -49,6 +58,11 @@ impl EntryValue {
     pub(super) fn read(value: &[u8]) -> Option<EntryValue> {
         serde_json::from_slice(value).ok()
     }
+}
+
+/// The number of holders that the entry with this value allows. `None` if the value does not state it.
+pub(super) fn stated_permits(value: &[u8]) -> Option<usize> {
+    EntryValue::read(value)?.sharing.permits()
 }
 
 /// The id of the lease to which an operator moves the key with this create revision. It follows from the key, so that

@@ -1,16 +1,17 @@
 //! A barrier: clients wait as long as its key exists.
 
-use bytes::Bytes;
-use tokio::time::sleep;
+use std::sync::OnceLock;
+use std::time::Duration;
 
-use crate::backoff::ATTEMPTS;
+use bytes::Bytes;
+
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::kv::range::Range;
 use crate::kv::swap::{Change, Expected, Swap};
-use crate::lock::queue_entry::is_transient;
 use crate::lock::wait::until_deleted;
+use crate::time_limit::TimeLimit;
 
 /// A named barrier. Its key has no lease, so it remains until a client releases it. It is compatible with Go's
 /// `recipes.Barrier`.
@@ -61,33 +62,50 @@ impl Barrier {
         Ok(!read.kvs.is_empty())
     }
 
-    /// Waits until the barrier does not exist. Transient failures are retried.
+    /// Waits until the barrier is released, even if it is held again at once. Transient failures are retried.
     ///
     /// # Errors
     /// Errors that are not transient, such as `PermissionDenied`.
     pub async fn wait(&self) -> Result<()> {
-        let mut failures = 0;
-        loop {
-            match self.is_released().await {
-                Ok(true) => return Ok(()),
-                Ok(false) => failures = 0,
-                Err(error) if is_transient(&error) => {
-                    failures += 1;
-                    sleep(ATTEMPTS.after(failures)).await;
-                }
-                Err(error) => return Err(error),
-            }
-        }
+        self.wait_until(TimeLimit::NONE).await.map(drop)
     }
 
-    /// Returns true if the barrier does not exist. Otherwise waits until that may have changed, and returns false.
-    async fn is_released(&self) -> Result<bool> {
-        let read = self.client.range(Range::new(self.keys())).await?;
-        if read.kvs.is_empty() {
-            return Ok(true);
-        }
-        until_deleted(&self.client, self.keys(), read.header.revision + 1).await?;
-        Ok(false)
+    /// Like [`Barrier::wait`], for at most `limit`. Returns false only if the cluster then confirms that the barrier is
+    /// still held, which may take up to three more seconds. A limit of zero only checks.
+    ///
+    /// # Errors
+    /// `Unavailable`: the cluster did not respond in time, so the barrier may have been released. Otherwise see
+    /// [`Barrier::wait`].
+    pub async fn wait_within(&self, limit: Duration) -> Result<bool> {
+        let limit = TimeLimit::after_or_once(limit, &self.client);
+        self.wait_until(limit).await
+    }
+
+    async fn wait_until(&self, limit: TimeLimit) -> Result<bool> {
+        // A key with another create revision belongs to a later hold.
+        let first_hold = &OnceLock::new();
+        let step = || async move {
+            let is_last = limit.has_passed();
+            let read = self.client.range(Range::new(self.keys())).await?;
+            let Some(hold) = read.kvs.first().map(|kv| kv.create_revision) else {
+                return Ok(Some(true));
+            };
+            if *first_hold.get_or_init(|| hold) != hold && !failpoint!(MissBarrierRelease) {
+                return Ok(Some(true));
+            }
+            if is_last {
+                return Ok(Some(false));
+            }
+            let deleted = until_deleted(&self.client, self.keys(), read.header.revision + 1);
+            tokio::select! {
+                biased;
+                () = limit.passed() => Ok(None),
+                deleted = deleted => deleted.map(|()| None),
+            }
+        };
+        limit
+            .repeat(&self.client, "the barrier is held", step)
+            .await
     }
 
     fn keys(&self) -> KeyRange {

@@ -1,17 +1,25 @@
 //! A reader-writer lock. Readers wait for earlier writers, and writers wait for all earlier requests. Requests are
 //! served in order, so neither side starves the other.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::sleep;
 
 use crate::client::Client;
 use crate::error::{Error, Result};
-use crate::lock::LockGuard;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::value::{Sharing, value};
+use crate::lock::{LockGuard, queue};
+use crate::process::Process;
 use crate::session::Session;
 use crate::session::source::SessionSource;
+use crate::txn::Txn;
+
+/// A read that has waited this long checks whether it may be waiting for itself. Shorter waits cost no request.
+const NESTING_CHECK_AFTER: Duration = Duration::from_secs(5);
 
 /// A named reader-writer lock, compatible with Go's `recipes.RWMutex`.
 ///
@@ -64,10 +72,17 @@ impl RwLock {
 
     /// Acquires the lock for reading, together with other readers. Dropping the future cancels the request.
     ///
+    /// The lock is not reentrant. A reader that asks again waits behind any queued writer, which waits for that reader.
+    /// The client cannot identify callers, so it logs a warning if a read waits five seconds while this process holds
+    /// another.
+    ///
     /// # Errors
     /// See [`Lock::lock`](crate::Lock::lock).
     pub async fn read(&self) -> Result<LockGuard> {
-        waited(self.acquire(Sharing::Read, WhenHeld::Wait).await?)
+        tokio::select! {
+            acquired = self.acquire(Sharing::Read, WhenHeld::Wait) => waited(acquired?),
+            never = self.warn_if_nested() => match never {},
+        }
     }
 
     /// Acquires the lock for reading if no writer holds it or waits for it, and returns `None` otherwise.
@@ -106,8 +121,27 @@ impl RwLock {
         self.acquire(Sharing::Write, WhenHeld::WaitFor(limit)).await
     }
 
+    async fn warn_if_nested(&self) -> Infallible {
+        sleep(NESTING_CHECK_AFTER).await;
+        let own = self.client.process();
+        let locks = Box::pin(self.client.locks(queue(&self.name))).await;
+        let locks = locks.unwrap_or_default().into_iter();
+        let mut holders = locks
+            .filter(|it| it.name == self.name)
+            .flat_map(|it| it.holders);
+        let is_own = |it: Process| it.host == own.host && it.pid == own.pid;
+        if holders.any(|holder| holder.process.is_some_and(is_own)) {
+            tracing::warn!(
+                lock = ?self.name,
+                "possible deadlock: a read lock waits for a writer while this process holds the lock; it is not reentrant"
+            );
+        }
+        pending().await
+    }
+
     async fn acquire(&self, sharing: Sharing, when_held: WhenHeld) -> Result<Option<LockGuard>> {
         let (own, contenders) = match sharing {
+            Sharing::Read if failpoint!(ReadBesideWriter) => ("/read/", "/none/"),
             Sharing::Read => ("/read/", "/write/"),
             _ => ("/write/", "/"),
         };
@@ -118,6 +152,7 @@ impl RwLock {
             permits: 1,
             value: value(&self.client, sharing),
             when_held,
+            with: Txn::default(),
         };
         let acquired = acquire(&self.client, &self.session_source, request).await?;
         Ok(acquired.map(LockGuard))
@@ -125,6 +160,5 @@ impl RwLock {
 }
 
 fn waited(acquired: Option<LockGuard>) -> Result<LockGuard> {
-    acquired
-        .ok_or_else(|| Error::invalid_response("a waiting request returned without the lock"))
+    acquired.ok_or_else(|| Error::invalid_response("a waiting request returned without the lock"))
 }

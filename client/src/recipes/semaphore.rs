@@ -12,8 +12,10 @@ use crate::lock::value::{Sharing, value};
 use crate::lock::{LockGuard, queue};
 use crate::session::Session;
 use crate::session::source::SessionSource;
+use crate::txn::Txn;
 
-/// A named semaphore. All clients must specify the same number of permits. Requests are served in order.
+/// A named semaphore. Requests are served in order. If clients specify different numbers of permits, a request also
+/// keeps the smaller limits of the holders and waiters ahead of it, and logs a warning.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -68,9 +70,8 @@ impl Semaphore {
     /// See [`Lock::lock`](crate::Lock::lock).
     pub async fn acquire(&self) -> Result<LockGuard> {
         let acquired = self.take(WhenHeld::Wait).await?;
-        acquired.ok_or_else(|| {
-            Error::invalid_response("a waiting request returned without a permit")
-        })
+        acquired
+            .ok_or_else(|| Error::invalid_response("a waiting request returned without a permit"))
     }
 
     /// Acquires a permit if one is free, and returns `None` otherwise. The request joins the queue for a moment.
@@ -94,6 +95,7 @@ impl Semaphore {
             permits: self.permits.get() as usize,
             value: value(&self.client, Sharing::Permits(self.permits)),
             when_held,
+            with: Txn::default(),
         };
         let acquired = acquire(&self.client, &self.session_source, request).await?;
         Ok(acquired.map(LockGuard))

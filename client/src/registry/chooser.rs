@@ -12,7 +12,7 @@ use super::endpoint::Endpoint;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Pick {
-    /// Each endpoint in turn, in key order.
+    /// Each endpoint in turn, in key order, beginning with a random one.
     #[default]
     RoundRobin,
     /// A random endpoint, each with the same probability.
@@ -51,7 +51,8 @@ impl Chooser {
             endpoints: Arc::default(),
             reported: HashMap::new(),
             candidates: None,
-            turn: 0,
+            // Random, so that short-lived processes do not all choose the first endpoint.
+            turn: usize::from(fastrand::u16(..)),
         }
     }
 
@@ -78,7 +79,8 @@ impl Chooser {
         }
     }
 
-    pub(super) fn pick(&mut self, pick: Pick, now: Instant) -> Option<&Endpoint> {
+    /// The index of the chosen endpoint.
+    pub(super) fn pick(&mut self, pick: Pick, now: Instant) -> Option<usize> {
         if self.endpoints.is_empty() {
             return None;
         }
@@ -110,7 +112,7 @@ impl Chooser {
                 chosen.map_or(last, |&(index, _)| index)
             }
         };
-        self.endpoints.get(index)
+        Some(index)
     }
 
     fn find_candidates(&self) -> Candidates {
@@ -179,11 +181,8 @@ mod tests {
     /// The addresses of 1,000 choices.
     fn choices(chooser: &mut Chooser, pick: Pick, now: Instant) -> Vec<String> {
         let choice = |_| {
-            chooser
-                .pick(pick, now)
-                .expect("there are endpoints")
-                .address
-                .clone()
+            let index = chooser.pick(pick, now).expect("there are endpoints");
+            chooser.endpoints[index].address.clone()
         };
         (0..1000).map(choice).collect()
     }

@@ -20,6 +20,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::endpoint::Endpoint;
+use super::json;
+use super::raw_endpoint::RawEndpoint;
 use crate::process::{Process, from_unix_secs, unix_secs};
 
 /// What follows the service's name in the keys of failing endpoints.
@@ -44,6 +46,8 @@ pub struct RegistryEntry {
     pub failure: Option<CheckFailure>,
     /// The process that registered the endpoint; `None` if another kind of client did.
     pub process: Option<Process>,
+    /// The metadata as it is stored.
+    metadata: String,
 }
 
 /// Why an endpoint is failing.
@@ -118,12 +122,25 @@ impl RegistryEntry {
             (service?, endpoint, None)
         };
         let process = fields.remove("Process");
+        let metadata = json::field(str::from_utf8(value).ok()?, "Metadata").unwrap_or("null");
         Some(RegistryEntry {
             service: Bytes::copy_from_slice(service),
-            endpoint,
+            endpoint: Endpoint {
+                metadata: json::parse(metadata).ok()?,
+                ..endpoint
+            },
+            metadata: metadata.to_owned(),
             failure,
             process: process.and_then(|process| Process::deserialize(process).ok()),
         })
+    }
+
+    /// The endpoint with its metadata exactly as it was registered.
+    pub fn raw_endpoint(&self) -> RawEndpoint {
+        RawEndpoint {
+            address: self.endpoint.address.clone(),
+            metadata: self.metadata.clone(),
+        }
     }
 
     /// Whether an operator has taken the endpoint out of rotation.
@@ -215,7 +232,7 @@ pub(super) fn key(service: &[u8], address: &str) -> Bytes {
 /// Encodes a healthy endpoint as Go does, with the process that registers it. `sibling` distinguishes the registrations
 /// of one address that share a lease; the first has 0, which is not written.
 pub(super) fn encode(
-    endpoint: &Endpoint,
+    endpoint: &RawEndpoint,
     process: &Process,
     follows: Option<Follows>,
     sibling: u64,
@@ -226,26 +243,29 @@ pub(super) fn encode(
     struct Healthy<'a> {
         op: u8,
         addr: &'a str,
-        metadata: &'a Value,
+        metadata: (),
         process: &'a Process,
         #[serde(skip_serializing_if = "Option::is_none")]
         follows: Option<Follows>,
         #[serde(skip_serializing_if = "Option::is_none")]
         sibling: Option<u64>,
     }
-    to_json(&Healthy {
-        op: 0,
-        addr: &endpoint.address,
-        metadata: &endpoint.metadata,
-        process,
-        follows,
-        sibling: (sibling > 0).then_some(sibling),
-    })
+    with_metadata(
+        endpoint,
+        &Healthy {
+            op: 0,
+            addr: &endpoint.address,
+            metadata: (),
+            process,
+            follows,
+            sibling: (sibling > 0).then_some(sibling),
+        },
+    )
 }
 
 /// Encodes a failing endpoint.
 pub(super) fn encode_failing(
-    endpoint: &Endpoint,
+    endpoint: &RawEndpoint,
     process: Option<&Process>,
     follows: Option<Follows>,
     failure: &CheckFailure,
@@ -260,25 +280,45 @@ pub(super) fn encode_failing(
         since: SystemTime,
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         maintenance: bool,
-        metadata: &'a Value,
+        metadata: (),
         #[serde(skip_serializing_if = "Option::is_none")]
         process: Option<&'a Process>,
         #[serde(skip_serializing_if = "Option::is_none")]
         follows: Option<Follows>,
     }
-    to_json(&Failing {
-        op: "failing",
-        address: &endpoint.address,
-        reason: &failure.reason,
-        since: failure.since,
-        maintenance: failure.maintenance,
-        metadata: &endpoint.metadata,
-        process,
-        follows,
-    })
+    with_metadata(
+        endpoint,
+        &Failing {
+            op: "failing",
+            address: &endpoint.address,
+            reason: &failure.reason,
+            since: failure.since,
+            maintenance: failure.maintenance,
+            metadata: (),
+            process,
+            follows,
+        },
+    )
+}
+
+/// Encodes the metadata of an endpoint as Go does.
+pub(super) fn to_raw(endpoint: Endpoint) -> RawEndpoint {
+    RawEndpoint {
+        metadata: to_text(&endpoint.metadata),
+        address: endpoint.address,
+    }
+}
+
+/// Encodes `value`, with the endpoint's text in its field `Metadata`.
+fn with_metadata(endpoint: &RawEndpoint, value: &impl Serialize) -> Bytes {
+    json::with_field(&to_text(value), "Metadata", &endpoint.metadata).into()
 }
 
 pub(super) fn to_json(value: &impl Serialize) -> Bytes {
+    to_text(value).into()
+}
+
+pub(super) fn to_text(value: &impl Serialize) -> String {
     let json = serde_json::to_string(value).expect("strings, numbers and JSON are JSON");
     // Go escapes characters that are special in HTML or JavaScript. In JSON they occur only inside strings.
     let mut escaped = String::with_capacity(json.len());
@@ -290,7 +330,7 @@ pub(super) fn to_json(value: &impl Serialize) -> Bytes {
             _ => escaped.push(letter),
         }
     }
-    escaped.into()
+    escaped
 }
 
 #[cfg(test)]
@@ -328,7 +368,10 @@ mod tests {
             let with_process = format!(
                 r#"{by_go},"Process":{{"host":"\u003cweb\u003e","program":"api","pid":7,"since":0}}}}"#
             );
-            assert_eq!(encode(&endpoint, &process, None, 0), with_process);
+            assert_eq!(
+                encode(&to_raw(endpoint.clone()), &process, None, 0),
+                with_process
+            );
             for value in [written, &with_process] {
                 assert_eq!(healthy_endpoint(value.as_bytes()), Some(endpoint.clone()));
             }
@@ -384,7 +427,7 @@ mod tests {
             since: UNIX_EPOCH + std::time::Duration::from_secs(7),
             maintenance: false,
         };
-        let value = encode_failing(&endpoint, Some(&process), None, &failure);
+        let value = encode_failing(&to_raw(endpoint.clone()), Some(&process), None, &failure);
         let start =
             r#"{"Op":"failing","Address":"a:1","Reason":"status 500","Since":7,"Metadata":null,"#;
         assert!(value.starts_with(start.as_bytes()), "{value:?}");
@@ -393,6 +436,7 @@ mod tests {
             endpoint,
             failure: Some(failure),
             process: Some(process),
+            metadata: "null".to_owned(),
         };
         assert_eq!(
             RegistryEntry::decode(b"svc/api#failing/a:1#2a", &value),

@@ -1,9 +1,8 @@
 //! A watch that is created when it is first awaited, and again after it has ended.
 
 use crate::client::Client;
-use crate::error::Result;
+use crate::error::{Result, is_transient};
 use crate::key_range::KeyRange;
-use crate::lock::queue_entry::is_transient;
 use crate::watch::Watch;
 use crate::watch::notice::Notice;
 use crate::watch::watcher::Watcher;

@@ -9,7 +9,8 @@ use tonic::Code;
 
 use super::check::{Check, Verdict};
 use super::endpoint::Endpoint;
-use super::entry::CheckFailure;
+use super::entry::{CheckFailure, to_raw};
+use super::raw_endpoint::RawEndpoint;
 use super::state::RegistrationState;
 use super::subject::Subject;
 use super::task::RegistrationTask;
@@ -91,7 +92,9 @@ impl Client {
     /// # Errors
     /// See [`Client::register`].
     pub async fn register_with(&self, register: Register) -> Result<Registration> {
-        self.start_registration(register, None).await
+        let endpoint = to_raw(register.endpoint);
+        self.register_raw(register.service, endpoint, register.ttl, None)
+            .await
     }
 
     /// Registers an endpoint for as long as `check` passes. While it fails, the registry has the reason instead.
@@ -120,16 +123,25 @@ impl Client {
     /// See [`Check::validate`] and [`Client::register`]. A check that fails is not an error, and does not hide a
     /// missing permission.
     pub async fn register_checked(&self, register: Register, check: Check) -> Result<Registration> {
-        check.validate()?;
-        self.start_registration(register, Some(check)).await
+        let endpoint = to_raw(register.endpoint);
+        self.register_raw(register.service, endpoint, register.ttl, Some(check))
+            .await
     }
 
-    async fn start_registration(
+    /// Like [`Client::register_with`] or, with a check, [`Client::register_checked`]. The metadata is stored exactly as
+    /// it is written.
+    ///
+    /// # Errors
+    /// See [`RawEndpoint::parse`] and [`Client::register_checked`].
+    pub async fn register_raw(
         &self,
-        register: Register,
+        service: impl Into<Bytes>,
+        endpoint: RawEndpoint,
+        ttl: Duration,
         check: Option<Check>,
     ) -> Result<Registration> {
-        let subject = Subject::new(register.service, register.endpoint, self.process())?;
+        check.as_ref().map_or(Ok(()), Check::validate)?;
+        let subject = Subject::new(service.into(), endpoint, self.process())?;
         let key = subject.key();
         let (judge, verdicts) = watch::channel(match &check {
             Some(check) => Verdict::of(check.run().await),
@@ -143,7 +155,7 @@ impl Client {
         let task = RegistrationTask::new(
             self.clone(),
             subject,
-            register.ttl,
+            ttl,
             verdicts.clone(),
             publisher,
             marked,

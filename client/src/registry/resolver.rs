@@ -9,9 +9,10 @@ use tokio::time::Instant;
 use super::chooser::{Chooser, Pick};
 use super::endpoint::Endpoint;
 use super::entry::{self, Addresses, RegistryEntry};
+use super::raw_endpoint::RawEndpoint;
 use crate::cache::Cache;
 use crate::client::Client;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::key_range::KeyRange;
 use crate::mutex::Mutex;
 use crate::session::source::DEFAULT_TTL;
@@ -43,8 +44,8 @@ impl Resolve {
 }
 
 /// The endpoints of a service, as far as this process knows them. It follows all changes and reconnects by itself.
-/// While disconnected it returns the last known endpoints; [`Cache::lag`] of its cache says how old they are. Clones
-/// share the same resolver.
+/// While it is disconnected or lacks its permission, it returns the last known endpoints, and [`Resolver::error`] says
+/// why. Clones share the same resolver.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -76,6 +77,8 @@ struct Shared {
 struct Decoded {
     version: Option<u64>,
     chooser: Chooser,
+    /// The endpoints of `chooser`, with their metadata as it is stored.
+    raw: Arc<[RawEndpoint]>,
 }
 
 impl Client {
@@ -115,6 +118,7 @@ impl Resolver {
         let decoded = Mutex::new(Decoded {
             version: None,
             chooser: Chooser::new(resolve.zone.clone(), resolve.avoid_for),
+            raw: Arc::default(),
         });
         let shared = Arc::new(Shared {
             resolve,
@@ -146,9 +150,22 @@ impl Resolver {
     /// are skipped.
     ///
     /// # Errors
-    /// The user may not read the keys any more, or the resolver or the client was closed.
+    /// `Closed`: the resolver or the client was closed. `TooLarge`: the endpoints exceed the size limit of a cache.
     pub fn endpoints(&self) -> Result<Arc<[Endpoint]>> {
-        self.with_chooser(|chooser| chooser.endpoints().clone())
+        self.with_decoded(|it| it.chooser.endpoints().clone())
+    }
+
+    /// Like [`Resolver::endpoints`], with the metadata exactly as it was registered.
+    ///
+    /// # Errors
+    /// See [`Resolver::endpoints`].
+    pub fn raw_endpoints(&self) -> Result<Arc<[RawEndpoint]>> {
+        self.with_decoded(|it| it.raw.clone())
+    }
+
+    /// Why the endpoints may be stale; `None` while they are current. See [`Cache::error`].
+    pub fn error(&self) -> Option<Error> {
+        self.cache.error()
     }
 
     /// Waits until the endpoints differ from `seen`, and returns them.
@@ -156,9 +173,25 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub async fn changed(&self, seen: &[Endpoint]) -> Result<Arc<[Endpoint]>> {
+        self.until_other_than(seen, Resolver::endpoints).await
+    }
+
+    /// Like [`Resolver::changed`], for [`Resolver::raw_endpoints`].
+    ///
+    /// # Errors
+    /// See [`Resolver::endpoints`].
+    pub async fn raw_changed(&self, seen: &[RawEndpoint]) -> Result<Arc<[RawEndpoint]>> {
+        self.until_other_than(seen, Resolver::raw_endpoints).await
+    }
+
+    async fn until_other_than<T: PartialEq>(
+        &self,
+        seen: &[T],
+        read: fn(&Resolver) -> Result<Arc<[T]>>,
+    ) -> Result<Arc<[T]>> {
         loop {
             let version = self.cache.version()?;
-            let endpoints = self.endpoints()?;
+            let endpoints = read(self)?;
             if *endpoints != *seen {
                 return Ok(endpoints);
             }
@@ -173,13 +206,24 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn pick(&self, pick: Pick) -> Result<Option<Endpoint>> {
-        self.with_chooser(|chooser| chooser.pick(pick, Instant::now()).cloned())
+        self.with_decoded(|Decoded { chooser, .. }| {
+            let index = chooser.pick(pick, Instant::now())?;
+            chooser.endpoints().get(index).cloned()
+        })
+    }
+
+    /// Like [`Resolver::pick`], with the metadata exactly as it was registered.
+    ///
+    /// # Errors
+    /// See [`Resolver::endpoints`].
+    pub fn raw_pick(&self, pick: Pick) -> Result<Option<RawEndpoint>> {
+        self.with_decoded(|it| it.raw.get(it.chooser.pick(pick, Instant::now())?).cloned())
     }
 
     /// Reports that `address` did not respond. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
     /// registry does not change. It has no effect for an unknown address or on a closed resolver.
     pub fn report_failure(&self, address: &str) {
-        let _ = self.with_chooser(|chooser| chooser.avoid(address, Instant::now()));
+        let _ = self.with_decoded(|it| it.chooser.avoid(address, Instant::now()));
     }
 
     /// Closes the resolver and its clones. Later calls fail with `Closed`. Closing it again has no effect. Never waits.
@@ -192,19 +236,23 @@ impl Resolver {
         &self.cache
     }
 
-    /// Calls `read` with a chooser that has the cache's current endpoints.
-    fn with_chooser<T>(&self, read: impl FnOnce(&mut Chooser) -> T) -> Result<T> {
+    /// Calls `read` with the cache's current endpoints.
+    fn with_decoded<T>(&self, read: impl FnOnce(&mut Decoded) -> T) -> Result<T> {
         // Read the version first. If the keys change after this line, they are decoded again at the next call.
         let version = self.cache.version()?;
         let mut decoded = self.shared.decoded.lock();
         if decoded.version != Some(version) {
-            decoded.chooser.replace(self.decode()?);
+            let entries = self.decode()?;
+            decoded.raw = entries.iter().map(RegistryEntry::raw_endpoint).collect();
+            decoded
+                .chooser
+                .replace(entries.into_iter().map(|it| it.endpoint).collect());
             decoded.version = Some(version);
         }
-        Ok(read(&mut decoded.chooser))
+        Ok(read(&mut decoded))
     }
 
-    fn decode(&self) -> Result<Arc<[Endpoint]>> {
+    fn decode(&self) -> Result<Vec<RegistryEntry>> {
         let Shared { resolve, tags, .. } = &*self.shared;
         let mut addresses = Addresses::default();
         for kv in self.cache.range(self.cache.keys().clone())?.kvs {
@@ -217,8 +265,7 @@ impl Resolver {
         }
         Ok(addresses
             .into_entries()
-            .map(|entry| entry.endpoint)
-            .filter(|endpoint| tags.iter().all(|tag| endpoint.has_tag(tag)))
+            .filter(|entry| tags.iter().all(|tag| entry.endpoint.has_tag(tag)))
             .collect())
     }
 }

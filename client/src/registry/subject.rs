@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use super::endpoint::Endpoint;
 use super::entry::{self, CheckFailure, Follows};
+use super::location::BadAddress;
 use super::maintenance::mark::MaintenanceTarget;
+use super::raw_endpoint::{RawEndpoint, too_deep};
 use crate::error::{Error, Result};
 use crate::process::Process;
 
@@ -13,30 +15,40 @@ use crate::process::Process;
 pub(super) struct Subject {
     service: Bytes,
     endpoint: Endpoint,
+    /// The same endpoint, as it is stored.
+    raw: RawEndpoint,
     process: Process,
 }
 
 impl Subject {
     /// # Errors
     /// `InvalidArgument`: resolvers would skip the endpoint.
-    pub(super) fn new(service: Bytes, endpoint: Endpoint, process: Process) -> Result<Subject> {
+    pub(super) fn new(service: Bytes, raw: RawEndpoint, process: Process) -> Result<Subject> {
+        let endpoint = raw.parse()?;
         if endpoint.address.is_empty() {
             return Err(Error::invalid("an endpoint's address must not be empty"));
         }
         let subject = Subject {
             service,
             endpoint,
+            raw,
             process,
         };
         if !subject.is_offered_by(&subject.healthy_value(None, 0)) {
-            return Err(Error::invalid(
-                "an endpoint's metadata is nested too deeply",
-            ));
+            return Err(too_deep());
         }
         if subject.service.ends_with(b"/") {
             tracing::warn!(
                 service = ?subject.service,
                 "the name of a service ends with a slash, so exact resolvers of the name without it skip this endpoint"
+            );
+        }
+        let Endpoint { address, .. } = &subject.endpoint;
+        if subject.endpoint.location() == Err(BadAddress::NoHost) && !address.starts_with('/') {
+            tracing::warn!(
+                service = ?subject.service,
+                address,
+                "a registered address has no host that others can connect to; register the host's own address"
             );
         }
         Ok(subject)
@@ -64,11 +76,11 @@ impl Subject {
     }
 
     pub(super) fn healthy_value(&self, follows: Option<Follows>, sibling: u64) -> Bytes {
-        entry::encode(&self.endpoint, &self.process, follows, sibling)
+        entry::encode(&self.raw, &self.process, follows, sibling)
     }
 
     pub(super) fn failing_value(&self, follows: Follows, failure: &CheckFailure) -> Bytes {
-        entry::encode_failing(&self.endpoint, Some(&self.process), Some(follows), failure)
+        entry::encode_failing(&self.raw, Some(&self.process), Some(follows), failure)
     }
 
     /// Whether resolvers find the endpoint's address in `value`.

@@ -1,6 +1,7 @@
 //! The clock for session deadlines. It continues while the machine is suspended, and it cannot be set.
 
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
 use crate::platform;
 
@@ -10,7 +11,10 @@ pub(crate) struct Moment(Duration);
 
 impl Moment {
     pub(crate) fn now() -> Moment {
-        Moment(platform::time_with_suspend())
+        match cfg!(test) {
+            true => Moment(virtual_time()),
+            false => Moment(platform::time_with_suspend()),
+        }
     }
 
     pub(crate) fn after(self, wait: Duration) -> Moment {
@@ -21,4 +25,11 @@ impl Moment {
     pub(crate) fn until(self, later: Moment) -> Duration {
         later.0.saturating_sub(self.0)
     }
+}
+
+/// tokio's clock, which the unit tests pause and advance.
+fn virtual_time() -> Duration {
+    // Early enough for a test whose clock was paused before the first call.
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(|| Instant::now() - Duration::from_secs(3600));
+    tokio::time::Instant::now().into_std() - *ORIGIN
 }

@@ -124,7 +124,7 @@ impl Session {
     /// the future is dropped, the lease is revoked in the background.
     ///
     /// # Errors
-    /// The lease could not be revoked. It expires after its TTL. Call `close` again to retry.
+    /// The lease could not be revoked yet. After an outage the client revokes it as soon as it reconnects.
     pub async fn close(&self) -> Result<()> {
         self.handle.close().await
     }

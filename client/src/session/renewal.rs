@@ -133,6 +133,12 @@ struct LeaseEntry {
 }
 
 impl LeaseEntry {
+    /// Whether the unconfirmed renewal has waited so long that one more silent stream would cost the lease.
+    fn is_overdue(&self, now: Moment) -> bool {
+        let limit = self.validity.ttl() / 6;
+        self.pending.is_some_and(|it| it.sent.after(limit) <= now)
+    }
+
     /// When the unconfirmed renewal makes the stream count as silent.
     fn silent_from(&self) -> Option<Moment> {
         Some(self.pending?.sent.after(self.validity.ttl() / 3))
@@ -255,15 +261,15 @@ impl Task {
         wake
     }
 
-    /// Drops a stream on which a renewal is unanswered for a third of the TTL, and ejects its endpoint if there is
-    /// another one.
+    /// Drops a stream on which a renewal is unanswered for a third of the TTL, and leaves its connection. The
+    /// last third of the TTL remains for a renewal on a new one.
     fn drop_silent_stream(&mut self, now: Moment) {
         let mut silences = self.leases.values().filter_map(LeaseEntry::silent_from);
         let silent = silences.any(|from| from <= now);
         if silent {
             let link = std::mem::replace(&mut self.link, Link::Closed(now));
             if let Link::Open((_, receiver)) = link {
-                receiver.eject_endpoint();
+                receiver.reconnect();
             }
             self.reschedule_pending(now);
         }
@@ -312,7 +318,13 @@ impl Task {
             }
             Event::Ended(error) => {
                 self.failures = self.failures.saturating_add(1);
-                self.link = Link::Closed(now.after(ATTEMPTS.after(self.failures)));
+                let closed = Link::Closed(now.after(ATTEMPTS.after(self.failures)));
+                // A ping may find the connection dead first. There is then no time to try another dead one.
+                if let Link::Open((_, receiver)) = std::mem::replace(&mut self.link, closed)
+                    && self.leases.values().any(|entry| entry.is_overdue(now))
+                {
+                    receiver.reconnect();
+                }
                 if let Some(error) = error {
                     tracing::debug!(%error, "a keepalive stream ended");
                     if matches!(error.kind, Kind::Unauthenticated | Kind::PermissionDenied) {

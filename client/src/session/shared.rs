@@ -6,8 +6,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 use tonic::Code;
 
 use super::clock::Moment;
@@ -16,7 +17,7 @@ use super::renewal::KeepaliveStreams;
 use super::state::Loss;
 use super::task::{SessionHandle, session_lost};
 use crate::channel::{Boxed, Channel, rpc};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Outcome, Result};
 use crate::lease::{self, ttl_secs};
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
@@ -35,6 +36,10 @@ pub(crate) struct Sessions {
     shared: Mutex<HashMap<i64, Arc<OnceCell<Arc<SessionHandle>>>>>,
     /// All sessions that were started, shared or not. Dropped ones are removed when another one is added.
     started: Mutex<Vec<Weak<SessionHandle>>>,
+    /// Has a receiver for each piece of background work that must complete before the sessions end.
+    unsettled: watch::Sender<()>,
+    /// Dropped with the client, which stops the attempts to revoke leases.
+    alive: Arc<()>,
 }
 
 impl Sessions {
@@ -44,6 +49,8 @@ impl Sessions {
             options,
             shared: Mutex::default(),
             started: Mutex::default(),
+            unsettled: watch::Sender::new(()),
+            alive: Arc::default(),
         }
     }
 
@@ -64,6 +71,7 @@ impl Sessions {
         ttl: Duration,
     ) -> Result<Arc<SessionHandle>> {
         let (channel, streams, options) = (channel.clone(), self.streams.clone(), self.options);
+        let client = Arc::downgrade(&self.alive);
         let started = tokio::spawn(async move {
             let (granted, sent) = fresh_lease(&channel, call, ttl).await?;
             let sink = channel.sink().clone();
@@ -76,7 +84,9 @@ impl Sessions {
             );
             let validity = Arc::new(validity);
             let keepalive = streams.keep(validity.clone());
-            Ok(SessionHandle::new(validity, keepalive, channel, options))
+            Ok(SessionHandle::new(
+                validity, keepalive, channel, options, client,
+            ))
         });
         let handle = started
             .await
@@ -87,8 +97,14 @@ impl Sessions {
         Ok(handle)
     }
 
+    /// Delays [`Sessions::end`] until the result is dropped.
+    pub(crate) fn unsettled(&self) -> watch::Receiver<()> {
+        self.unsettled.subscribe()
+    }
+
     /// Closes all sessions concurrently.
     pub(crate) async fn end(&self) -> Result<()> {
+        let _ = timeout(self.options.deadline, self.unsettled.closed()).await;
         let started = std::mem::take(&mut *self.started.lock());
         let mut closing = JoinSet::new();
         for handle in started.iter().filter_map(Weak::upgrade) {
@@ -106,16 +122,19 @@ impl Sessions {
 
     /// The shared session with this TTL, which is started if necessary.
     pub(super) async fn shared(
-        &self,
+        self: &Arc<Self>,
         channel: &Channel,
         call: CallOptions,
         ttl: Duration,
     ) -> Result<Arc<SessionHandle>> {
         loop {
             let cell = self.shared.lock().entry(ttl_secs(ttl)).or_default().clone();
-            let handle = cell
-                .get_or_try_init(|| self.start(channel, call, ttl))
-                .await?;
+            let start = || async {
+                let handle = self.start(channel, call, ttl).await?;
+                self.retire_when_lost(&handle);
+                Ok::<_, Error>(handle)
+            };
+            let handle = cell.get_or_try_init(start).await?;
             if handle.usable().is_ok() {
                 return Ok(handle.clone());
             }
@@ -128,10 +147,23 @@ impl Sessions {
             }
         }
     }
+
+    /// A lease can outlive its session, because an outage extends it. Once it is not shared, its last user revokes it.
+    fn retire_when_lost(self: &Arc<Self>, session: &Arc<SessionHandle>) {
+        let (sessions, lost) = (Arc::downgrade(self), Arc::downgrade(session));
+        let mut states = session.validity().watch();
+        session.run(async move {
+            let _ = states.wait_for(|state| state.loss().is_some()).await;
+            if let (Some(sessions), Some(lost)) = (sessions.upgrade(), lost.upgrade()) {
+                sessions.retire(&lost);
+            }
+        });
+    }
 }
 
 /// Grants a lease, and returns it with the time from which it counts. That is the time of the request, so a late
-/// response would leave the session suspect or lost from its start. Such a lease has no keys, and is left to expire.
+/// response would leave the session suspect or lost from its start. Such a lease has no keys and is left to expire,
+/// as is one whose response was lost.
 async fn fresh_lease(
     channel: &Channel,
     call: CallOptions,
@@ -141,9 +173,17 @@ async fn fresh_lease(
         ttl: ttl_secs(ttl),
         id: 0,
     };
-    for _ in 0..GRANT_ATTEMPTS {
+    for attempt in 1..=GRANT_ATTEMPTS {
         let sent = Moment::now();
-        let granted = channel.call(&rpc::LEASE_GRANT, &request, &call).await?;
+        let granted = match channel.call(&rpc::LEASE_GRANT, &request, &call).await {
+            Err(error)
+                if (error.kind, error.outcome) == (Kind::Unavailable, Outcome::Unknown)
+                    && attempt < GRANT_ATTEMPTS =>
+            {
+                continue;
+            }
+            granted => granted?,
+        };
         if sent.until(Moment::now()) < lease::ttl(granted.ttl) / 2 {
             return Ok((granted, sent));
         }

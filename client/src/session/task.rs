@@ -2,21 +2,23 @@
 //! dropped, the task revokes the lease.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use keystead_proto::etcdserverpb::LeaseRevokeRequest;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Code;
 
 use super::lease_validity::LeaseValidity;
 use super::names::Names;
 use super::renewal::KeepaliveGuard;
 use super::state::Loss;
+use crate::backoff::ATTEMPTS;
 use crate::channel::{Channel, rpc};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::options::CallOptions;
 
 /// An acquisition or a release that runs in the session's task.
@@ -40,12 +42,13 @@ enum Order {
 }
 
 impl SessionHandle {
-    /// Starts the task of a session.
+    /// Starts the task of a session. `client` is alive as long as the client is.
     pub(crate) fn new(
         validity: Arc<LeaseValidity>,
         keepalive: KeepaliveGuard,
         channel: Channel,
         options: CallOptions,
+        client: Weak<()>,
     ) -> Arc<SessionHandle> {
         let (orders, receiver) = unbounded_channel();
         let task = Task {
@@ -53,6 +56,7 @@ impl SessionHandle {
             channel,
             options,
             revoke_failed: false,
+            client: Some(client),
         };
         tokio::spawn(async move {
             task.run(receiver).await;
@@ -134,6 +138,8 @@ struct Task {
     options: CallOptions,
     /// The session counts as revoked, but the server may still have its lease.
     revoke_failed: bool,
+    /// `None` once the revocation is being repeated in the background.
+    client: Option<Weak<()>>,
 }
 
 impl Task {
@@ -156,12 +162,12 @@ impl Task {
             }
         }
         if let Err(error) = self.revoke().await {
-            tracing::debug!(%error, "could not revoke a session's lease; it expires by itself");
+            tracing::debug!(%error, "could not revoke a session's lease yet");
         }
     }
 
-    /// Revokes the lease, unless the server does not have it any more. It is safe to repeat, so it is retried until the
-    /// deadline.
+    /// Revokes the lease, unless the server does not have it any more. If the cluster is unreachable, that continues in
+    /// the background: an outage extends leases, so the keys would block others for another TTL afterwards.
     async fn revoke(&mut self) -> Result<()> {
         let gone = matches!(
             self.validity.state().loss(),
@@ -171,15 +177,47 @@ impl Task {
             return Ok(());
         }
         self.validity.revoked();
-        let request = LeaseRevokeRequest {
-            id: self.validity.lease(),
+        let lease = self.validity.lease();
+        let revoked = revoke(&self.channel, self.options, lease).await;
+        self.revoke_failed = revoked.is_err();
+        if revoked.as_ref().is_err_and(is_transient)
+            && !failpoint!(KeepLostKey)
+            && let Some(client) = self.client.take()
+        {
+            let (channel, options) = (self.channel.clone(), self.options);
+            tokio::spawn(async move {
+                let mut failures = 1_u32;
+                loop {
+                    sleep(ATTEMPTS.after(failures)).await;
+                    if client.strong_count() == 0 {
+                        return;
+                    }
+                    match revoke(&channel, options, lease).await {
+                        Err(error) if is_transient(&error) => failures = failures.saturating_add(1),
+                        _ => return,
+                    }
+                }
+            });
+        }
+        revoked
+    }
+}
+
+/// Revokes a lease if it exists. That is safe to repeat, so it is also retried after a broken connection.
+async fn revoke(channel: &Channel, mut options: CallOptions, id: i64) -> Result<()> {
+    let deadline = Instant::now() + options.deadline;
+    let request = LeaseRevokeRequest { id };
+    loop {
+        let error = match channel.call(&rpc::LEASE_REVOKE, &request, &options).await {
+            Err(error) if error.kind != Kind::LeaseNotFound => error,
+            _ => return Ok(()),
         };
-        let revoked = self
-            .channel
-            .call(&rpc::LEASE_REVOKE, &request, &self.options);
-        let failure = revoked.await.err();
-        let failure = failure.filter(|error| error.kind != Kind::LeaseNotFound);
-        self.revoke_failed = failure.is_some();
-        failure.map_or(Ok(()), Err)
+        let is_broken = (error.kind, error.outcome) == (Kind::Unavailable, Outcome::Unknown);
+        let retry_at = Instant::now() + ATTEMPTS.after(1);
+        if !is_broken || retry_at >= deadline {
+            return Err(error);
+        }
+        sleep_until(retry_at).await;
+        options.deadline = deadline - retry_at;
     }
 }

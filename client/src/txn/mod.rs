@@ -194,7 +194,9 @@ impl Client {
             &rpc::TXN
         };
         let ran = [txn.then.len(), txn.otherwise.len()];
-        let answer = self.call(rpc, &txn.into_request(self.keys())).await?;
+        let request = txn.into_request(self.keys());
+        let answer = self.call(rpc, &request).await;
+        let answer = answer.map_err(|error| self.explain_txn(error, &request))?;
         let result = TxnResult::new(answer, self.keys());
         let expected = ran[usize::from(!result.succeeded)];
         if result.results.len() != expected {

@@ -54,6 +54,8 @@ struct Run {
     prefetched: Vec<Read>,
     /// The pending write for each key; `None` deletes it.
     writes: BTreeMap<Bytes, Option<Put>>,
+    /// A read failed because the revision of the run is no longer available.
+    is_outdated: bool,
 }
 
 /// Keys as read at a revision.
@@ -65,7 +67,8 @@ struct Read {
 
 impl Client {
     /// Runs `work` until its writes are committed without a conflict. `work` may run several times, so it must have no
-    /// effects other than reads and writes through its [`Stm`]. If it fails, nothing is written.
+    /// effects other than reads and writes through its [`Stm`]. If it fails, nothing is written. If a compaction
+    /// removes the revision that it reads at, that read fails with `Compacted`, and `work` runs again.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -83,7 +86,8 @@ impl Client {
     /// # Errors
     /// The error of `work`. `CompareFailed`: 64 attempts in a row conflicted with other clients. A commit with the
     /// outcome `Unknown` is not repeated, because it may have been applied. See [`Client::txn`] for the rest. By
-    /// default, etcd allows 128 writes and as many reads.
+    /// default, a server allows 128 writes and 128 compares. Each key that is read needs one compare, each range one
+    /// more, and with `SerializableSnapshot` so does each key that is written without being read.
     pub async fn stm<T, E, F>(
         &self,
         isolation: Isolation,
@@ -96,8 +100,13 @@ impl Client {
         let mut runs = self.stm_runs(isolation);
         loop {
             let stm = runs.begin();
-            let done = work(stm.clone()).await?;
-            if runs.commit(stm).await? {
+            let done = match work(stm.clone()).await {
+                Err(error) if !stm.is_outdated() => return Err(error),
+                done => done.ok(),
+            };
+            if runs.commit(stm).await?
+                && let Some(done) = done
+            {
                 return Ok(done);
             }
         }
@@ -205,6 +214,12 @@ impl Stm {
         self.run.lock().writes.insert(key.into(), None);
     }
 
+    /// Whether a read has failed because of a compaction or a restore. The function's result does not count then:
+    /// [`StmRuns::commit`] writes nothing and returns false.
+    pub fn is_outdated(&self) -> bool {
+        self.run.lock().is_outdated
+    }
+
     /// Reads keys once; later reads of the same keys return the same result, so that a run sees one state.
     async fn read(&self, keys: KeyRange) -> Result<Vec<KeyValue>> {
         let revision = {
@@ -218,7 +233,10 @@ impl Stm {
             revision: revision.unwrap_or(0),
             ..Range::new(keys.clone())
         };
-        let answer = self.client.range(range).await?;
+        let answer = self.client.range(range).await.inspect_err(|error| {
+            let is_gone = matches!(error.kind, Kind::Compacted | Kind::FutureRevision);
+            self.run.lock().is_outdated |= is_gone && !failpoint!(FailStmOnCompaction);
+        })?;
         self.run.lock().reads.push(Read {
             keys,
             kvs: answer.kvs.clone(),
@@ -229,6 +247,9 @@ impl Stm {
 
     async fn commit(self) -> Result<Commit> {
         let run = std::mem::take(&mut *self.run.lock());
+        if run.is_outdated {
+            return Ok(Commit::Conflict(Vec::new()));
+        }
         // Reads at a single revision are consistent without a commit.
         if run.writes.is_empty() && self.isolation.is_snapshot() {
             return Ok(Commit::Done);
@@ -293,7 +314,8 @@ impl Run {
             && let Some(revision) = self.revision()
         {
             let untouched = |key: &Bytes| unchanged_since(KeyRange::key(key.clone()), revision);
-            compares.extend(self.writes.keys().map(untouched));
+            let is_unread = |key: &&Bytes| !self.reads.iter().any(|read| read.keys.contains(key));
+            compares.extend(self.writes.keys().filter(is_unread).map(untouched));
         }
         compares
     }

@@ -21,7 +21,8 @@ use tonic::Code;
 
 use super::fragments::{Chunk, PartialRevision, Reassembler};
 use super::notice::{Lag, Notice, ResetCause};
-use crate::error::{Error, Kind};
+use crate::backoff::REFUSALS;
+use crate::error::{Error, Kind, is_refusal};
 use crate::mutex::Mutex;
 
 /// A watch and its buffer.
@@ -45,6 +46,8 @@ pub(super) struct Settings {
     pub progress: bool,
     /// End the watch at a gap instead of reading the state.
     pub fail_on_gap: bool,
+    /// Once the watch has delivered a state, a refusal interrupts it instead of ending it.
+    pub survives_refusals: bool,
 }
 
 struct State {
@@ -72,6 +75,8 @@ struct State {
     current_at: Instant,
     /// When the oldest notice in `notices` arrived.
     waiting_since: Option<Instant>,
+    /// The refusals since the watch was last created, and when to try again.
+    refusals: Option<(u32, Instant)>,
 }
 
 #[derive(Clone)]
@@ -127,6 +132,7 @@ impl Feed {
             failure: None,
             current_at: Instant::now(),
             waiting_since: None,
+            refusals: None,
         };
         Feed {
             number,
@@ -191,6 +197,7 @@ impl Feed {
         }
         state.phase = Phase::Active;
         state.started = true;
+        state.refusals = None;
         state.failure = None;
         // The header's revision is a resume point only for a watch that starts "now". A watch with a start revision has
         // not received the history up to it yet.
@@ -305,7 +312,21 @@ impl Feed {
     /// Cancels the watch with an error. Buffered notices can still be taken.
     pub(super) fn end(&self, error: Error) {
         let mut state = self.state.lock();
-        if !matches!(state.phase, Phase::Ended(_)) {
+        if matches!(state.phase, Phase::Ended(_)) {
+            return;
+        }
+        let survives = self.settings.survives_refusals && state.confirmed > 0 && is_refusal(&error);
+        if survives && !failpoint!(EndCacheOnRefusal) {
+            let refusals = state
+                .refusals
+                .map_or(1, |(count, _)| count.saturating_add(1));
+            state.refusals = Some((refusals, Instant::now() + REFUSALS.after(refusals)));
+            // The watch leaves the stream, which therefore cannot detect a restore for it.
+            state.phase = Phase::Gap(ResetCause::Restored);
+            state.partial = PartialRevision::default();
+            state.interruption_reported = true;
+            state.push(Notice::Disconnected { error });
+        } else {
             state.phase = Phase::Ended(Some(error));
         }
         drop(state);
@@ -313,6 +334,11 @@ impl Feed {
     }
 
     // Called by the watcher.
+
+    /// The earliest time to read the state again after a refusal.
+    pub(super) fn retry_at(&self) -> Option<Instant> {
+        self.state.lock().refusals.map(|(_, retry_at)| retry_at)
+    }
 
     /// Waits until the watch has been created, or begins with the state.
     ///

@@ -41,6 +41,7 @@ impl Model<'_> {
             buffer_bytes: 1 << 20,
             progress: false,
             fail_on_gap: false,
+            survives_refusals: false,
         };
         let mut model = Model {
             history,

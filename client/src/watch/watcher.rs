@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::feed::{Feed, Idle, Settings};
 use super::known_keys::KnownKeys;
@@ -65,29 +65,36 @@ impl Client {
     /// only a refusal ends it.
     pub async fn watch(&self, watch: Watch) -> Result<Watcher> {
         let handle = self.watches().get(self.call_options().requires_leader);
-        self.watch_on(handle, watch).await
+        self.watch_on(handle, watch, false).await
     }
 
-    /// Like `watch`, on a dedicated stream that can request progress.
+    /// Like `watch`, for a cache: on a dedicated stream that can request progress. A later refusal only interrupts it.
     pub(crate) async fn watch_dedicated(&self, watch: Watch) -> Result<Watcher> {
         let handle = self
             .watches()
             .dedicated(self.call_options().requires_leader);
-        self.watch_on(handle, watch).await
+        self.watch_on(handle, watch, true).await
     }
 
     /// Like `watch`, on the stream that only the holders of locks use.
     pub(crate) async fn watch_as_holder(&self, watch: Watch) -> Result<Watcher> {
-        self.watch_on(self.watches().of_holders(), watch).await
+        self.watch_on(self.watches().of_holders(), watch, false)
+            .await
     }
 
-    async fn watch_on(&self, handle: Arc<StreamHandle>, watch: Watch) -> Result<Watcher> {
+    async fn watch_on(
+        &self,
+        handle: Arc<StreamHandle>,
+        watch: Watch,
+        survives_refusals: bool,
+    ) -> Result<Watcher> {
         watch.check()?;
         let options = self.call_options();
         let settings = Settings {
             buffer_bytes: watch.buffer_bytes(),
             progress: watch.progress,
             fail_on_gap: watch.on_gap == OnGap::Fail,
+            survives_refusals,
         };
         let feed = handle.add(watch.request(self.keys()), settings, watch.state_first)?;
         let known_keys = match watch.on_gap {
@@ -104,7 +111,8 @@ impl Client {
         };
         let deadline = Instant::now() + options.deadline;
         match timeout_at(deadline, watcher.feed.started()).await {
-            Ok(started) => started.map(|()| watcher),
+            Ok(Ok(())) => Ok(watcher),
+            Ok(Err(error)) => Err(watcher.explain(error)),
             Err(_) => {
                 let failure = watcher.feed.failure();
                 Err(failure.unwrap_or_else(|| {
@@ -130,7 +138,7 @@ impl Watcher {
             match self.feed.idle() {
                 Idle::Take => {}
                 Idle::Ended(None) => return Ok(None),
-                Idle::Ended(Some(error)) => return Err(error),
+                Idle::Ended(Some(error)) => return Err(self.explain(error)),
                 Idle::Wait => changed.await,
                 Idle::ReadState => {
                     let read = tokio::select! {
@@ -188,6 +196,11 @@ impl Watcher {
         &self.watch
     }
 
+    fn explain(&self, error: Error) -> Error {
+        let keys = self.client.keys().range(self.watch.keys.clone());
+        self.client.explain(error, &keys.key, &keys.end)
+    }
+
     fn take(&self) -> Option<Notice> {
         // The lock makes the tasks record notices in the order in which they take them.
         let mut known_keys = self.known_keys.as_ref().map(Mutex::lock);
@@ -195,7 +208,12 @@ impl Watcher {
         if emptied {
             self.handle.notify(&self.feed);
         }
-        let notice = notice.strip(self.client.keys());
+        let notice = match notice.strip(self.client.keys()) {
+            Notice::Disconnected { error } => Notice::Disconnected {
+                error: self.explain(error),
+            },
+            notice => notice,
+        };
         if let Some(known_keys) = &mut known_keys {
             known_keys.record(&notice);
         }
@@ -206,6 +224,9 @@ impl Watcher {
     /// watch has ended.
     async fn read_state(&self) -> Option<Notice> {
         let mut resync = self.resync.lock().await;
+        if let Some(retry_at) = self.feed.retry_at() {
+            sleep_until(retry_at).await;
+        }
         let mut failures = 0;
         loop {
             let cause = self.feed.open_gap()?;

@@ -13,7 +13,6 @@ mod member;
 mod once;
 mod outcomes;
 mod property;
-mod queue;
 mod registry;
 mod scan;
 mod session;

@@ -161,7 +161,7 @@ async fn a_permanent_refusal_is_returned_with_the_text_of_the_server() {
             (
                 error.kind,
                 error.code as i32,
-                error.message.as_str(),
+                error.server_message(),
                 error.outcome
             ),
             (kind, code, text, Outcome::NotApplied)

@@ -884,7 +884,7 @@ async fn a_refused_watch_returns_the_reason_and_does_not_affect_others() {
         let (refused, ()) = tokio::join!(client.watch(all()), refuse);
         let error = refused.err().expect("it was refused");
         assert_eq!(error.kind, kind);
-        assert!(text.ends_with(&error.message), "{error}");
+        assert!(text.ends_with(error.server_message()), "{error}");
     }
     stream.puts(1, &[("a", 11)]);
     expect_notices(&watcher, ["11: +a"]).await;

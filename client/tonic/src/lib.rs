@@ -126,9 +126,10 @@ impl Shared {
             let known = self.close_departed().map_err(unresolved)?;
             let Some(endpoint) = self.resolver.pick(self.pick).map_err(unresolved)? else {
                 let prefix = String::from_utf8_lossy(&self.resolver.cache().keys().key);
-                return Err(Status::unavailable(format!(
-                    "no healthy endpoint is registered below {prefix:?}"
-                )));
+                return Err(Status::unavailable(match self.resolver.error() {
+                    None => format!("no healthy endpoint is registered below {prefix:?}"),
+                    Some(error) => format!("the endpoints below {prefix:?} are unknown: {error}"),
+                }));
             };
             let failed = match self.attempt(&endpoint, head.clone(), body).await {
                 Ok(response) => return Ok(response),

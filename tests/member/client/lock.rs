@@ -333,6 +333,26 @@ async fn a_namespace_applies_to_locks() {
 }
 
 #[tokio::test]
+async fn a_waiter_behind_another_key_is_listed_with_that_key() {
+    on_each(async |server| {
+        let client = connect(server);
+        client.put("report/last-run", "").await.expect("written");
+        let election = client.election("report");
+        let listed = eventually("the candidate", async || {
+            client.locks("report").await.ok()?.pop()
+        });
+        let listed = tokio::select! {
+            _ = election.campaign("me") => panic!("it is blocked"),
+            listed = listed => listed,
+        };
+        assert_eq!(listed.holders, []);
+        assert_eq!(listed.blockers, ["report/last-run"]);
+        assert_eq!(listed.waiters[0].value, "me");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_lock_shows_its_holders_and_waiting_clients_in_order() {
     on_each(async |server| {
         let (client, other) = (connect(server), connect(server));

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::future::join_all;
-use keystead_client::KeyRange;
+use keystead_client::{KeyRange, Kind};
 
 use super::{client as connect, eventually, increment, keys_below, number, on_each};
 
@@ -155,6 +155,29 @@ async fn every_item_of_a_queue_is_taken_once_and_in_order() {
             .range(keystead_client::Range::new(KeyRange::prefix("queues/")))
             .await;
         assert_eq!(left.expect("a read").kvs, []);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_claimed_item_returns_to_its_place_when_its_session_ends() {
+    on_each(async |server| {
+        let client = connect(server);
+        let queue = client.queue("jobs");
+        for item in ["first", "second", "third"] {
+            queue.enqueue(item).await.expect("written");
+        }
+        let dying = connect(server).queue("jobs");
+        let lost = dying.claim().await.expect("an item");
+        assert_eq!(queue.dequeue().await.expect("an item"), "second");
+        client.revoke(lost.lease()).await.expect("it exists");
+        let again = queue.claim().await.expect("an item");
+        assert_eq!(again.value(), "first");
+        assert!(again.fencing_token() > lost.fencing_token());
+        let refused = lost.ack().await.expect_err("the claim is lost");
+        assert_eq!(refused.kind, Kind::LockLost);
+        again.ack().await.expect("the claim is held");
+        assert_eq!(keys_below(&client, "").await, 1);
     })
     .await;
 }

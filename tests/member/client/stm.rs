@@ -180,3 +180,19 @@ async fn a_failed_run_writes_nothing_and_permanent_conflicts_end_with_an_error()
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_run_may_read_and_write_128_keys() {
+    on_each(async |server| {
+        let work = |stm: Stm| async move {
+            for key in 0..128 {
+                stm.get(key.to_string()).await?;
+                stm.put(key.to_string(), "");
+            }
+            Ok::<(), Error>(())
+        };
+        let done = client(server).stm(Isolation::default(), work).await;
+        done.expect("it is within the limits");
+    })
+    .await;
+}

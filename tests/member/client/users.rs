@@ -212,3 +212,30 @@ async fn authentication_can_be_enabled_and_disabled_while_clients_run() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_consumer_without_access_to_claims_can_dequeue_and_learns_what_it_lacks() {
+    with_users(async |server| {
+        let root = client(server);
+        for name in ["root", "worker"] {
+            root.add_user(name, "secret").await.expect("it is new");
+            root.add_role(name).await.expect("it is new");
+            root.grant_role(name, name).await.expect("it exists");
+        }
+        let items = permission_for(Access::ReadWrite, KeyRange::prefix("jobs/"));
+        root.grant_permission("worker", items)
+            .await
+            .expect("granted");
+        root.enable_auth().await.expect("root exists");
+        let queue = as_user(server, "worker", "secret").queue("jobs");
+        queue.enqueue("job").await.expect("it is permitted");
+        let denied = queue.claim().await.err().expect("it is not permitted");
+        let names = ["#claims/jobs/", "the user \"worker\""];
+        assert!(
+            names.iter().all(|it| denied.message.contains(it)),
+            "{denied}"
+        );
+        assert_eq!(queue.dequeue().await.expect("it is permitted"), "job");
+    })
+    .await;
+}

@@ -7,10 +7,9 @@ use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
 use super::{Claim, Hold};
-use crate::error::Result;
+use crate::error::{Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::range::Range;
-use crate::lock::queue_entry::is_transient;
 use crate::session::clock::Moment;
 use crate::watch::notice::{Event, EventKind, Notice};
 

@@ -10,10 +10,11 @@
 
 use keystead_proto::mvccpb::KeyValue;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, percent_encode};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::kv::put::Put;
 use crate::registry::entry::{self, CheckFailure, RegistryEntry};
+use crate::registry::json;
 
 const ID_PREFIX: &str = "#parked-";
 const FIELD: &str = "Parked";
@@ -24,15 +25,18 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b'%').add(b'#').add(b'/');
 pub(super) fn park(kv: &KeyValue, entry: &RegistryEntry, failure: &CheckFailure) -> Put {
     let name = percent_encode(&kv.key[entry::prefix(&entry.service).len()..], ESCAPED);
     let key = [key_prefix(entry), name.to_string().into_bytes()].concat();
-    let failing = entry::encode_failing(&entry.endpoint, entry.process.as_ref(), None, failure);
-    let mut fields: Map<String, Value> = serde_json::from_slice(&failing).unwrap_or_default();
+    let failing =
+        entry::encode_failing(&entry.raw_endpoint(), entry.process.as_ref(), None, failure);
     let value = String::from_utf8_lossy(&kv.value);
     let parked = match kv.lease {
         0 => json!(value),
         lease => json!({"Lease": lease, "Value": value}),
     };
-    fields.insert(FIELD.to_owned(), parked);
-    Put::new(key, entry::to_json(&fields))
+    let failing = String::from_utf8_lossy(&failing);
+    Put::new(
+        key,
+        json::with_field(&failing, FIELD, &entry::to_text(&parked)),
+    )
 }
 
 /// The write that undoes [`park`]; `None` if `kv` is not a parked key.

@@ -1,0 +1,103 @@
+//! Adds the keys and the user to a `PermissionDenied` error. The server's text names neither.
+
+use bytes::Bytes;
+use keystead_proto::etcdserverpb::TxnRequest;
+use keystead_proto::etcdserverpb::request_op::Request;
+
+use crate::client::Client;
+use crate::error::{Error, Kind};
+use crate::key_range::KeyRange;
+
+/// Separates the server's text from what the client adds.
+const DETAILS: &str = " (for ";
+
+/// The most keys of a transaction that a message lists.
+const MAX_LISTED: usize = 4;
+
+impl Error {
+    /// The message without the keys and the user that the client adds to a `PermissionDenied` error.
+    pub fn server_message(&self) -> &str {
+        match self.message.split_once(DETAILS) {
+            Some((text, _)) if self.kind == Kind::PermissionDenied => text,
+            _ => &self.message,
+        }
+    }
+}
+
+impl Client {
+    /// Names the keys from `key` to `end`, which include the namespace, if `error` denies access.
+    pub(crate) fn explain(&self, error: Error, key: &Bytes, end: &Bytes) -> Error {
+        self.with_details(error, || describe(key, end))
+    }
+
+    /// Like [`Client::explain`], for the keys of a transaction. The server does not report which one it denied.
+    pub(crate) fn explain_txn(&self, error: Error, txn: &TxnRequest) -> Error {
+        self.with_details(error, || {
+            let mut all = Vec::new();
+            collect(txn, &mut all);
+            if all.len() > MAX_LISTED {
+                all[MAX_LISTED] = "another key".to_owned();
+            }
+            all.join(" or ")
+        })
+    }
+
+    fn with_details(&self, mut error: Error, keys: impl FnOnce() -> String) -> Error {
+        if error.kind == Kind::PermissionDenied && !error.message.contains(DETAILS) {
+            error.message = format!(
+                "{}{DETAILS}{}, as {})",
+                error.message,
+                keys(),
+                self.caller()
+            );
+        }
+        error
+    }
+
+    fn caller(&self) -> String {
+        let options = self.connect_options();
+        match (&options.credentials, &options.tls.identity) {
+            (Some(credentials), _) => format!("the user {:?}", credentials.user),
+            (None, Some(identity)) => {
+                let file = keystead_tls::redact(&identity.certificate.to_string_lossy());
+                format!("the user of the certificate {file}")
+            }
+            (None, None) => "an anonymous user".to_owned(),
+        }
+    }
+}
+
+/// Adds the distinct keys of `txn` to `all`, up to one more than a message lists.
+fn collect(txn: &TxnRequest, all: &mut Vec<String>) {
+    let add = |all: &mut Vec<String>, keys| {
+        if all.len() <= MAX_LISTED && !all.contains(&keys) {
+            all.push(keys);
+        }
+    };
+    for op in txn.success.iter().chain(&txn.failure) {
+        match &op.request {
+            Some(Request::RequestRange(it)) => add(all, describe(&it.key, &it.range_end)),
+            Some(Request::RequestPut(it)) => add(all, describe(&it.key, &Bytes::new())),
+            Some(Request::RequestDeleteRange(it)) => add(all, describe(&it.key, &it.range_end)),
+            Some(Request::RequestTxn(nested)) => collect(nested, all),
+            None => {}
+        }
+    }
+    for compare in &txn.compare {
+        add(all, describe(&compare.key, &compare.range_end));
+    }
+}
+
+fn describe(key: &Bytes, end: &Bytes) -> String {
+    let first = String::from_utf8_lossy(key);
+    match &end[..] {
+        [] => format!("the key {first:?}"),
+        [0] if key[..] == [0] => "all keys".to_owned(),
+        [0] => format!("the keys from {first:?} on"),
+        _ if KeyRange::prefix(key.clone()).end == end => format!("the prefix {first:?}"),
+        _ => format!(
+            "the keys from {first:?} to {:?}",
+            String::from_utf8_lossy(end)
+        ),
+    }
+}

@@ -1,0 +1,148 @@
+//! The two forms in which a consumer gets an item: claimed, so that it is still in the store, or removed and on its way
+//! to the caller. Dropping either returns the item to the queue.
+
+use std::ops::Deref;
+
+use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tonic::Code;
+
+use super::store::Store;
+use crate::error::{Error, Kind, Outcome, Result};
+use crate::lock::guard::Guard;
+use crate::lock::queue_entry::lost;
+
+/// An item that this consumer has [claimed](crate::Queue::claim). It stays in the queue, hidden from other consumers,
+/// until it is acknowledged. It becomes available again if this value is dropped or its session is lost.
+///
+/// The claim is a lock on the item: see [`Guard`] for guarded writes and for the notification of its loss.
+pub struct ClaimedItem {
+    pub(super) store: Store,
+    pub(super) item: KeyValue,
+    pub(super) claim: Guard,
+}
+
+impl ClaimedItem {
+    /// The item, as it was enqueued.
+    pub fn value(&self) -> &Bytes {
+        &self.item.value
+    }
+
+    /// Acknowledges the item, which removes it from the queue. If the future is dropped, that continues in the
+    /// background.
+    ///
+    /// # Errors
+    /// `LockLost`: the claim was lost, released or acknowledged before, so another consumer may process the item.
+    /// `DeadlineExceeded`: no response yet; the acknowledgement continues in the background.
+    pub async fn ack(&self) -> Result<()> {
+        let Some(claim) = self.claim.take_entry() else {
+            return Err(lost("the item was released or acknowledged before"));
+        };
+        let (store, item) = (self.store.clone(), self.item.clone());
+        let removal = settle(&Handle::current(), &self.store, async move {
+            store.remove(&item, Some(claim)).await
+        });
+        let deadline = self.store.client.call_options().deadline;
+        match timeout(deadline, removal).await {
+            Ok(Ok(Ok(true))) => Ok(()),
+            Ok(Ok(Ok(false))) => Err(lost("the claim or its item was removed")),
+            Ok(Ok(Err(error))) => Err(error),
+            Ok(Err(_)) | Err(_) => Err(Error {
+                outcome: Outcome::Unknown,
+                ..Error::local(
+                    Kind::DeadlineExceeded,
+                    Code::DeadlineExceeded,
+                    format!("not acknowledged within {deadline:?}"),
+                )
+            }),
+        }
+    }
+
+    /// Returns the item to its place in the queue, unprocessed.
+    ///
+    /// # Errors
+    /// See [`LockGuard::unlock`](crate::LockGuard::unlock).
+    pub async fn unlock(&self) -> Result<()> {
+        self.claim.release().await
+    }
+}
+
+impl Deref for ClaimedItem {
+    type Target = Guard;
+
+    fn deref(&self) -> &Guard {
+        &self.claim
+    }
+}
+
+/// An item that was removed from its queue and has not reached the application yet: see
+/// [`Queue::delivery`](crate::Queue::delivery). Dropping it appends the item to the queue again.
+pub struct Delivery {
+    store: Store,
+    item: KeyValue,
+    is_accepted: bool,
+    /// It may be dropped on any thread.
+    runtime: Handle,
+}
+
+impl Delivery {
+    /// Removes `item` in a task of its own, which completes even if the caller is cancelled. `None` if another consumer
+    /// has removed it.
+    pub(super) async fn remove(
+        store: &Store,
+        item: KeyValue,
+        claim: Option<Guard>,
+    ) -> Result<Option<Delivery>> {
+        let claim = claim.and_then(|claim| claim.take_entry());
+        let (reply, removed) = tokio::sync::oneshot::channel();
+        let own = store.clone();
+        settle(&Handle::current(), store, async move {
+            let is_removed = own.remove(&item, claim).await;
+            let delivery = || Delivery {
+                store: own,
+                item,
+                is_accepted: false,
+                runtime: Handle::current(),
+            };
+            drop(reply.send(is_removed.map(|is_removed| is_removed.then(delivery))));
+        });
+        let stopped = || Error::local(Kind::Closed, Code::Cancelled, "the runtime has shut down");
+        removed.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    /// The item, as it was enqueued.
+    pub fn value(&self) -> &Bytes {
+        &self.item.value
+    }
+
+    /// Keeps the item for good.
+    pub fn accept(mut self) -> Bytes {
+        self.is_accepted = true;
+        self.item.value.clone()
+    }
+}
+
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        if !self.is_accepted && !failpoint!(LoseCancelledItem) {
+            let put_back = self.store.clone().put_back(self.item.clone());
+            settle(&self.runtime, &self.store, put_back);
+        }
+    }
+}
+
+/// Runs `work` to its end in the background. [`Client::end_sessions`](crate::Client::end_sessions) waits for it.
+fn settle<T: Send + 'static>(
+    runtime: &Handle,
+    store: &Store,
+    work: impl Future<Output = T> + Send + 'static,
+) -> JoinHandle<T> {
+    let unsettled = store.client.sessions().unsettled();
+    runtime.spawn(async move {
+        let _unsettled = unsettled;
+        work.await
+    })
+}

@@ -1,0 +1,102 @@
+//! Checks the recipes in virtual time. The whole client runs against a model of the store, over HTTP/2 in memory, with
+//! lost responses, dead connections, outages, compactions, and cancellation at every await. The file of each recipe
+//! lists its invariants, and tests/failpoints/run has a planted bug for each.
+//!
+//! `KEYSTEAD_SEED` repeats the faults and calls of one seed, although tokio may schedule them in another order.
+
+mod barriers;
+mod cluster;
+mod locks;
+mod queues;
+mod server;
+mod sessions;
+mod stm;
+mod store;
+
+use std::env;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::time::{Instant, timeout};
+
+use crate::error::{Error, Kind};
+use cluster::{Cluster, Faults};
+
+/// How long a run injects faults and starts calls.
+const RUN: Duration = Duration::from_secs(120);
+
+/// The time without faults after which every background task of a client must have finished.
+const SETTLE: Duration = Duration::from_secs(60);
+
+/// Runs `workload` with each seed and both levels of faults. It gets the time at which the faults end.
+fn simulate(workload: impl AsyncFn(&Cluster, Instant)) {
+    let seeds = match env::var("KEYSTEAD_SEED").map(|it| it.parse().expect("a seed is a number")) {
+        Ok(seed) => seed..seed + 1,
+        Err(_) if env::var_os("KEYSTEAD_TEST_LONG").is_some() => 0..30,
+        Err(_) => 0..2,
+    };
+    for (seed, faults) in seeds.flat_map(|seed| [(seed, Faults::Mild), (seed, Faults::Severe)]) {
+        println!("seed {seed}, {faults:?} faults");
+        fastrand::seed(seed);
+        in_virtual_time(async {
+            let (cluster, end) = (Cluster::start(faults), Instant::now() + RUN);
+            tokio::select! {
+                () = cluster.run(end) => {}
+                ended = timeout(RUN + 10 * SETTLE, workload(&cluster, end)) => ended.expect("a call waits for ever"),
+            }
+        });
+    }
+}
+
+fn in_virtual_time(test: impl Future<Output = ()>) {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build();
+    runtime.expect("a runtime").block_on(test);
+}
+
+/// Runs all of `tasks`. Each is polled only when it was woken, which [`cancellable`] counts.
+async fn together(tasks: impl Iterator<Item = impl Future<Output = ()>>) {
+    FuturesUnordered::from_iter(tasks).collect().await
+}
+
+/// Runs `call`, or drops it: at one of its awaits just as that is ready, or while its requests are in flight.
+async fn cancellable<T>(call: impl Future<Output = T>) -> Option<T> {
+    let mut call = pin!(call);
+    match fastrand::u8(..6) {
+        0 => {
+            let mut polls = 0..fastrand::u8(1..8);
+            poll_fn(|context| match polls.next() {
+                Some(_) => call.as_mut().poll(context).map(Some),
+                None => Poll::Ready(None),
+            })
+            .await
+        }
+        1 => timeout(millis(60), call).await.ok(),
+        _ => Some(call.await),
+    }
+}
+
+/// Fails unless `error` reports an outage. In particular, a waiter never gets `LeaseNotFound`.
+fn assert_outage(error: &Error) {
+    assert!(
+        matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded),
+        "unexpected error: {error:?}"
+    );
+}
+
+fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// A random time of at least one millisecond and at most `most`.
+fn millis(most: u64) -> Duration {
+    Duration::from_millis(fastrand::u64(1..=most))
+}
+
+fn one_in(count: u32) -> bool {
+    fastrand::u32(..count) == 0
+}
