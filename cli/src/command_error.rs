@@ -230,7 +230,7 @@ impl From<Error> for CommandError {
         };
         CommandError {
             exit,
-            message: error.message,
+            message: error.server_message().to_owned(),
             call: Some((error.kind, error.outcome)),
         }
     }

@@ -1,13 +1,20 @@
 //! Shares the terminal with a program in another process group, and suspends this process with it.
 //!
-//! The terminal suspends a program that uses it from outside the foreground group. The program gets the foreground only
-//! then, so that otherwise Ctrl-C still reaches this process, its script and the other commands of its pipeline.
+//! A job that was started interactively gets the foreground from its start, because a password prompt that catches
+//! SIGTTOU fails in the background. Any other command gets it only when the terminal suspends it for using the terminal,
+//! so that pagers and scripts that run alongside keep it.
 
 use std::fs::File;
+use std::io::{self, IsTerminal};
 use std::mem::MaybeUninit;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
+use std::os::unix::fs::FileTypeExt;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 
 use rustix::process::{Pid, Signal, getpgrp, getpid, kill_current_process_group, kill_process};
+
+use super::signals::is_ignored;
 
 /// The controlling terminal of this process.
 pub(super) struct Terminal(File);
@@ -20,6 +27,41 @@ impl Terminal {
         set_action(Signal::TTIN, libc::SIG_DFL);
         set_action(Signal::TTOU, libc::SIG_DFL);
         Some(Terminal(terminal))
+    }
+
+    /// Whether this process runs in the foreground with the terminal to itself: it is not part of a pipeline, and no
+    /// script has started it with `&`, which ignores SIGINT.
+    pub(super) fn is_interactive(&self) -> bool {
+        let is_piped = |output: &dyn AsFd| {
+            let output = output.as_fd().try_clone_to_owned().map(File::from);
+            let kind = output.and_then(|it| it.metadata()).map(|it| it.file_type());
+            kind.is_ok_and(|kind| kind.is_fifo() || kind.is_socket())
+        };
+        self.is_with(getpgrp())
+            && io::stdin().is_terminal()
+            && !is_piped(&io::stdout())
+            && !is_piped(&io::stderr())
+            && !is_ignored(Signal::INT)
+    }
+
+    /// Makes `command`, which gets a process group of its own, take the foreground before it runs.
+    pub(super) fn lend_at_start(&self, command: &mut Command) {
+        let terminal = self.0.as_raw_fd();
+        let take_foreground = move || {
+            set_action(Signal::TTOU, libc::SIG_IGN);
+            // SAFETY: the call takes no pointer, and the descriptor stays open until the command has started.
+            unsafe { libc::tcsetpgrp(terminal, getpid().as_raw_pid()) };
+            set_action(Signal::TTOU, libc::SIG_DFL);
+            Ok(())
+        };
+        // SAFETY: between fork and exec, `take_foreground` only makes system calls that are async-signal-safe.
+        unsafe { command.pre_exec(take_foreground) };
+    }
+
+    /// Takes the foreground back from a command that could not be started.
+    pub(super) fn take_after_failure(&self) {
+        allow_background_output();
+        self.set_foreground(getpgrp());
     }
 
     /// Whether `group` is the foreground group.
@@ -73,6 +115,14 @@ pub(super) fn suspend(whole_job: bool) {
     };
     // SAFETY: the action is the one that the signal had before.
     unsafe { libc::sigaction(libc::SIGTSTP, &caught, std::ptr::null_mut()) };
+}
+
+/// Sends `signal` to the other processes of this group, such as the script that runs this command.
+pub(super) fn signal_callers(signal: Signal) {
+    let caught = set_action(signal, libc::SIG_IGN);
+    let _ = kill_current_process_group(signal);
+    // SAFETY: the action is the one that the signal had before.
+    unsafe { libc::sigaction(signal.as_raw(), &caught, std::ptr::null_mut()) };
 }
 
 /// Sets `SIG_DFL` or `SIG_IGN`, and returns the previous action.

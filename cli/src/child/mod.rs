@@ -1,9 +1,10 @@
-//! The programs that `lock`, `once` and `register` run. `supervisor` owns a program's process group, `job_control`
+//! The commands that `lock`, `once` and `register` run. `supervisor` owns a command's process `groups`, `job_control`
 //! shares the terminal with it, and `watchdog` stops it if this process is killed. `holder` stops it before another
 //! client gets its lock. `signals` are those that this process receives. `brief` runs the commands of health checks.
 
 mod brief;
 mod executable;
+mod groups;
 mod holder;
 mod job_control;
 mod signals;

@@ -1,22 +1,21 @@
 //! Runs a program in a process group of its own, and stands in for it towards the terminal, systemd and container
-//! runtimes. The program has ended only when its whole group has.
+//! runtimes. The program has ended only when its whole group has, and for a job also
+//! the further [`Groups`] that it has created.
 
 use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use rustix::process::{
-    Pid, Signal, WaitOptions, WaitStatus, kill_process, kill_process_group,
-    test_kill_process_group, wait,
-};
+use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
 use super::brief;
+use super::groups::Groups;
 use super::job_control::{self, Terminal};
 use super::signals::{ProgramSignals, StopSignals};
-use super::watchdog::{GROUP_POLL_INTERVAL, Watchdog};
+use super::watchdog::{GROUP_POLL_INTERVAL, Watchdog, Witness};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::terminal::notice;
 
@@ -66,6 +65,7 @@ impl Role {
 pub struct Supervisor {
     /// The program's process, and its group.
     pid: Pid,
+    groups: Groups,
     role: Role,
     /// `None` until the program has been reaped.
     status: Option<ExitStatus>,
@@ -74,6 +74,8 @@ pub struct Supervisor {
     signals: ProgramSignals,
     terminal: Option<Terminal>,
     watchdog: Option<Watchdog>,
+    /// Set while the program has the terminal from its start.
+    witness: Option<Witness>,
     was_asked_to_stop: bool,
     group_has_sigterm: bool,
     /// SIGTSTP was passed on, and this process follows when the program is suspended.
@@ -104,19 +106,36 @@ impl Supervisor {
             keystead_platform::stop_with_this_thread(&mut command);
         }
         let watchdog = watchdog.ok();
+        // A server must not get Ctrl-C before it is drained.
+        let is_work = matches!(role, Role::Work { .. });
+        let lent = terminal
+            .as_ref()
+            .filter(|it| is_work && it.is_interactive());
+        if let Some(terminal) = lent {
+            terminal.lend_at_start(&mut command);
+        }
         let child = match command.process_group(0).spawn() {
             Ok(child) => child,
             Err(error) => {
                 if let Some(watchdog) = watchdog {
                     watchdog.dismiss();
                 }
+                if let Some(terminal) = lent {
+                    terminal.take_after_failure();
+                }
                 let message = format!("exec: {:?}: {error}", command.get_program());
                 return Err(CommandError::new(Exit::Error, message));
             }
         };
         job_control::allow_background_output();
+        let pid = Pid::from_child(&child);
         Ok(Supervisor {
-            pid: Pid::from_child(&child),
+            pid,
+            groups: match is_work {
+                true => Groups::with_descendants(pid, watchdog.as_ref().map(Watchdog::pid)),
+                false => Groups::only(pid),
+            },
+            witness: lent.and_then(|_| Witness::join(pid).ok()),
             role,
             status: None,
             children,
@@ -138,6 +157,7 @@ impl Supervisor {
         loop {
             let reaped = self.reap();
             if let Some(status) = self.status {
+                self.dismiss_witness();
                 return Ok(status);
             }
             reaped?;
@@ -169,6 +189,7 @@ impl Supervisor {
     /// Sends a signal that asks the program to stop.
     pub fn ask_to_stop(&mut self, signal: Signal) {
         self.was_asked_to_stop = true;
+        self.dismiss_witness();
         self.send(signal);
         // A suspended program would not react.
         self.send_to_group(Signal::CONT);
@@ -189,8 +210,17 @@ impl Supervisor {
 
     /// Kills the group.
     pub(super) async fn kill(&mut self) {
-        self.send_to_group(Signal::KILL);
-        let _ = timeout(LINGER, self.group_ended()).await;
+        // Again and again, because a process may create a group while the others are being killed.
+        let killed = async {
+            self.send_to_group(Signal::KILL);
+            while timeout(GROUP_POLL_INTERVAL * 5, self.group_ended())
+                .await
+                .is_err()
+            {
+                self.send_to_group(Signal::KILL);
+            }
+        };
+        let _ = timeout(LINGER, killed).await;
         self.leave();
     }
 
@@ -224,7 +254,7 @@ impl Supervisor {
         loop {
             // An orphan stays in its group until it is reaped. An error means that there is no child.
             let _ = self.reap();
-            if test_kill_process_group(self.pid).is_err() {
+            if self.groups.have_ended() {
                 return;
             }
             sleep(GROUP_POLL_INTERVAL).await;
@@ -248,12 +278,37 @@ impl Supervisor {
                 // Once a process has been reaped, its id may belong to another one.
                 (false, false) => {
                     drop(self.watchdog.take_if(|it| it.pid() == pid));
+                    if self.witness.take_if(|it| it.pid() == pid).is_some() {
+                        self.follow_witness(status.terminating_signal());
+                    }
                     brief::record(pid, status);
                 }
                 (false, true) => {}
             }
         }
         Ok(())
+    }
+
+    /// Call it before the group gets a signal that would kill the witness.
+    fn dismiss_witness(&mut self) {
+        if let Some(witness) = self.witness.take() {
+            self.follow_witness(witness.dismiss());
+        }
+    }
+
+    /// The witness was killed by `signal`. If that came from the terminal, the caller of this command must get it too.
+    fn follow_witness(&mut self, signal: Option<i32>) {
+        // Without a witness, only this process can notice the next Ctrl-C.
+        self.take_terminal();
+        let from_terminal = [Signal::INT, Signal::QUIT, Signal::HUP];
+        if let Some(signal) = from_terminal
+            .into_iter()
+            .find(|it| Some(it.as_raw()) == signal)
+        {
+            self.was_asked_to_stop = true;
+            self.groups.signal_further(signal);
+            job_control::signal_callers(signal);
+        }
     }
 
     fn pass_on(&mut self, signal: Signal) {
@@ -268,6 +323,9 @@ impl Supervisor {
             // Another command of this pipeline, such as a pager, reads the terminal.
             self.take_terminal();
         } else {
+            if signal == Signal::QUIT || signal == Signal::HUP {
+                self.dismiss_witness();
+            }
             self.send(signal);
         }
     }
@@ -289,6 +347,9 @@ impl Supervisor {
         self.send_to_group(Signal::STOP);
         self.take_terminal();
         job_control::suspend(whole_job);
+        if let (Some(terminal), Some(_)) = (&self.terminal, &self.witness) {
+            terminal.lend_to(self.pid);
+        }
         self.send_to_group(Signal::CONT);
     }
 
@@ -320,10 +381,8 @@ impl Supervisor {
         }
     }
 
-    /// The group keeps its id while it has a member.
     fn send_to_group(&mut self, signal: Signal) {
         self.group_has_sigterm |= signal == Signal::TERM;
-        // This fails if the group is empty.
-        let _ = kill_process_group(self.pid, signal);
+        self.groups.signal(signal);
     }
 }

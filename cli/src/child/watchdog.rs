@@ -1,21 +1,25 @@
 //! Stops a program's process group if its command is killed. The watchdog is a second process of this binary. It reads
 //! a pipe that only the command keeps open, so the end of the pipe is the end of the command. The pipe carries the
 //! id of the group, and a further byte once the group's time to stop has begun.
+//!
+//! Without arguments, the same binary is a [`Witness`].
 
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getpid, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+
+use super::groups::Groups;
 
 /// The name under which this binary is a watchdog. `pkill -f keystead` must not match it.
 pub const NAME: &str = "program-watchdog";
@@ -33,19 +37,10 @@ impl Watchdog {
     /// # Errors
     /// This binary could not be found or started.
     pub(super) fn start(program: &mut Command, grace: Duration) -> io::Result<Watchdog> {
-        // Linux's link still works if an upgrade has replaced the file while the command waited for its lock.
-        let binary = match cfg!(target_os = "linux") {
-            true => PathBuf::from("/proc/self/exe"),
-            false => std::env::current_exe()?,
-        };
-        let child = Command::new(binary)
-            .arg0(NAME)
+        let child = own_binary()?
             .arg(grace.as_millis().to_string())
             // A SIGKILL for the command's group must not reach it.
             .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
             .spawn()?;
         let pipe = child.stdin.as_ref().expect("the input is piped");
         let pipe = pipe.as_fd().try_clone_to_owned()?;
@@ -79,8 +74,51 @@ impl Watchdog {
     }
 }
 
+/// An idle process in a group that has the terminal. Ctrl-C reaches only that group, and kills the witness, which is how
+/// the supervisor learns of it whatever the command does with the signal.
+pub(super) struct Witness(Child);
+
+impl Witness {
+    pub(super) fn join(group: Pid) -> io::Result<Witness> {
+        let child = own_binary()?.process_group(group.as_raw_pid()).spawn()?;
+        Ok(Witness(child))
+    }
+
+    pub(super) fn pid(&self) -> Pid {
+        Pid::from_child(&self.0)
+    }
+
+    /// Stops it, and returns the signal that killed it: SIGKILL, unless another one came first.
+    pub(super) fn dismiss(mut self) -> Option<i32> {
+        self.0.kill().ok()?;
+        self.0.wait().ok()?.signal()
+    }
+}
+
+/// This binary under the watchdog's name, with a pipe as its input.
+fn own_binary() -> io::Result<Command> {
+    // Linux's link still works if an upgrade has replaced the file while the command waited for its lock.
+    let mut command = Command::new(match cfg!(target_os = "linux") {
+        true => PathBuf::from("/proc/self/exe"),
+        false => std::env::current_exe()?,
+    });
+    command.arg0(NAME).stdin(Stdio::piped());
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+    Ok(command)
+}
+
 /// Runs the watchdog with the arguments of [`Watchdog::start`].
 pub fn main(args: &[OsString]) -> ExitCode {
+    if args.is_empty() {
+        // SIGQUIT must leave no core file.
+        let none = Rlimit {
+            current: Some(0),
+            maximum: Some(0),
+        };
+        let _ = setrlimit(Resource::Core, none);
+        let _ = io::stdin().read_to_end(&mut Vec::new());
+        return ExitCode::SUCCESS;
+    }
     let Some(grace) = parse_grace(args) else {
         return ExitCode::FAILURE;
     };
@@ -91,17 +129,18 @@ pub fn main(args: &[OsString]) -> ExitCode {
     let Some(group) = read_group() else {
         return ExitCode::FAILURE;
     };
+    let mut groups = Groups::with_descendants(group, None);
     let withdrawals = io::stdin().read_to_end(&mut Vec::new());
     if matches!(withdrawals, Ok(0)) {
         let began = Instant::now();
         let _readers = [libc::STDOUT_FILENO, libc::STDERR_FILENO].map(|fd| keep_open(group, fd));
-        let _ = kill_process_group(group, Signal::TERM);
-        let _ = kill_process_group(group, Signal::CONT);
-        while began.elapsed() < grace && test_kill_process_group(group).is_ok() {
+        groups.signal(Signal::TERM);
+        groups.signal(Signal::CONT);
+        while began.elapsed() < grace && !groups.have_ended() {
             sleep(GROUP_POLL_INTERVAL);
         }
     }
-    let _ = kill_process_group(group, Signal::KILL);
+    groups.signal(Signal::KILL);
     ExitCode::SUCCESS
 }
 

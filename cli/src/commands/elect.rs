@@ -10,6 +10,7 @@ use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::answer::Answer;
+use crate::terminal::notice;
 
 /// The TTL of the session, and so the longest time until a dead leader is replaced. As in etcdctl.
 const TTL: Duration = Duration::from_secs(60);
@@ -44,12 +45,11 @@ impl Elect {
 
 async fn campaign(context: &Context, name: &OsString, proposal: &OsString) -> Result<()> {
     let mut signals = StopSignals::listen()?;
-    let session = context.client.session(TTL).await?;
-    let election = context.client.election(bytes(name)).with_session(&session);
+    let election = context.client.election(bytes(name)).with_ttl(TTL);
     let leadership = tokio::select! {
         won = election.campaign(bytes(proposal)) => won?,
         () = signals.next() => {
-            session.close().await?;
+            context.client.end_sessions().await?;
             return Err(CommandError::new(Exit::Error, "interrupted while waiting for the leadership"));
         }
     };
@@ -63,7 +63,7 @@ async fn campaign(context: &Context, name: &OsString, proposal: &OsString) -> Re
         }
     };
     let resigned = leadership.resign().await;
-    let closed = session.close().await;
+    let closed = context.client.end_sessions().await;
     done?;
     resigned?;
     Ok(closed?)
@@ -78,6 +78,9 @@ async fn observe(context: &Context, election: &Election) -> Result<()> {
             event = observer.next() => event?,
             () = signals.next() => return Ok(()),
         };
+        if event == LeaderEvent::Disconnected {
+            notice("the cluster is unreachable, so the last leader may be out of date");
+        }
         if let LeaderEvent::Leader(kv) = event {
             let header = Header {
                 revision: kv.mod_revision,

@@ -88,8 +88,7 @@ impl Lock {
         }
         let mut signals = StopSignals::listen()?;
         let client = context.client_for(program.first())?;
-        let session = client.session(ttl).await?;
-        let lock = client.lock(bytes(name)).with_session(&session);
+        let lock = client.lock(bytes(name)).with_ttl(ttl);
         let acquired = tokio::select! {
             acquired = self.acquire(&lock) => acquired,
             () = signals.next() => Err(CommandError::new(Exit::Error, "interrupted while waiting for the lock")),
@@ -97,7 +96,7 @@ impl Lock {
         let guard = match acquired {
             Ok(Some(guard)) => guard,
             not_acquired => {
-                let closed = session.close().await;
+                let closed = client.end_sessions().await;
                 not_acquired?;
                 closed?;
                 return Err(not_free(name));
@@ -106,13 +105,13 @@ impl Lock {
         let done = match program {
             [] => hold(&context, &guard, &mut signals).await,
             program => {
-                let grace = self.grace.unwrap_or(session.ttl() / DEFAULT_GRACE_DIVISOR);
-                let timing = StopTiming::new(session.ttl(), grace);
+                let grace = self.grace.unwrap_or(guard.ttl() / DEFAULT_GRACE_DIVISOR);
+                let timing = StopTiming::new(guard.ttl(), grace);
                 run(program, &guard, timing, &mut signals).await
             }
         };
         let released = guard.unlock().await;
-        let closed = session.close().await;
+        let closed = client.end_sessions().await;
         done?;
         released?;
         Ok(closed?)
@@ -152,7 +151,7 @@ async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Re
     let locks = client.locks([name.as_bytes(), b"/"].concat()).await?;
     let lock = locks.iter().filter(|lock| lock.name == name.as_bytes());
     let mut handovers = Vec::new();
-    for holder in lock.flat_map(|lock| &lock.holders) {
+    for holder in lock.clone().flat_map(|lock| &lock.holders) {
         if let Some(handover) = client.take_away(holder, grace).await? {
             let time = go_format::duration(handover.grace());
             let holder = text(describe(holder).as_bytes(), false);
@@ -165,9 +164,13 @@ async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Re
         handover.wait().await?;
     }
     let name = name.display();
-    let line = match handovers.is_empty() {
-        true => format!("{name} is not held"),
-        false => format!("released {name}"),
+    let line = match lock.flat_map(|lock| &lock.blockers).next() {
+        _ if !handovers.is_empty() => format!("released {name}"),
+        None => format!("{name} is not held"),
+        Some(key) => format!(
+            "{name} has no holder; its waiters are blocked by the key {}, which is below its name",
+            text(key, false)
+        ),
     };
     printer.text_or_json(
         &line,

@@ -126,11 +126,11 @@ impl ResolveCommand {
     async fn follow(&self, context: &Context) -> Result<()> {
         let resolver = self.resolver(context).await?;
         let (mut printed_endpoints, mut printed_service) = (None, None);
-        let mut was_connected = true;
+        let mut reported = None;
         loop {
             let endpoints = resolver.endpoints()?;
             if self.all {
-                if let Some(service) = self.read_if_reachable(context).await?
+                if let Some(service) = self.read_if_reachable(context, &resolver).await?
                     && printed_service.as_ref() != Some(&service)
                 {
                     print_list(context, &Answer::Service(&service))?;
@@ -140,27 +140,35 @@ impl ResolveCommand {
                 print_list(context, &Answer::Endpoints(&endpoints))?;
                 printed_endpoints = Some(endpoints.clone());
             }
-            let is_connected = match timeout(POLL_INTERVAL, resolver.changed(&endpoints)).await {
-                // Only a member can have told of a change.
-                Ok(changed) => changed.map(|_| true)?,
-                Err(_) => resolver.cache().lag().connected,
-            };
-            if replace(&mut was_connected, is_connected) != is_connected {
-                notice(match is_connected {
-                    true => "connected again",
-                    false => "no member answers, so the last list may be out of date",
+            if let Ok(changed) = timeout(POLL_INTERVAL, resolver.changed(&endpoints)).await {
+                changed?;
+            }
+            let error = resolver.error();
+            let problem = error.map(|error| match error.kind {
+                Kind::PermissionDenied | Kind::Unauthenticated => error.message,
+                _ => "no member answers".to_owned(),
+            });
+            if replace(&mut reported, problem.clone()) != problem {
+                notice(&match problem {
+                    None => "connected again".to_owned(),
+                    Some(problem) => format!("{problem}, so the last list may be out of date"),
                 });
             }
         }
     }
 
-    async fn read_if_reachable(&self, context: &Context) -> Result<Option<Service>> {
+    async fn read_if_reachable(
+        &self,
+        context: &Context,
+        resolver: &Resolver,
+    ) -> Result<Option<Service>> {
         match self.read(context).await {
             Ok(service) => Ok(Some(service)),
             // A compaction can come between the reads of one service.
             Err(error)
                 if error.retryable
-                    || matches!(error.kind, Kind::DeadlineExceeded | Kind::Compacted) =>
+                    || matches!(error.kind, Kind::DeadlineExceeded | Kind::Compacted)
+                    || resolver.error().is_some() =>
             {
                 Ok(None)
             }

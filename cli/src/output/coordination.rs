@@ -15,7 +15,8 @@ use crate::go_format::{duration, hex, quote};
 /// What is printed for holders that do not say who they are, such as users of Go's packages.
 const UNKNOWN: &str = "unknown";
 
-/// One row for each holder, followed by those of the waiting clients.
+/// A row for each key that blocks a lock, for each holder, and for each waiter. A candidate's value, which is usually its
+/// address, takes the place of the host.
 pub(super) fn lock_rows(locks: &[LockQueue], hex: bool) -> Table {
     let rows = locks.iter().flat_map(|lock| {
         let holders = lock
@@ -26,15 +27,27 @@ pub(super) fn lock_rows(locks: &[LockQueue], hex: bool) -> Table {
                 false => ("held", client),
             });
         let waiters = lock.waiters.iter().map(|client| ("waiting", client));
-        holders.chain(waiters).map(move |(state, client)| {
+        let blockers = lock.blockers.iter().map(move |key| {
+            let row = [
+                &text(&lock.name, hex),
+                "blocked by",
+                &text(key, hex),
+                "",
+                "",
+                "",
+            ];
+            row.map(str::to_owned).to_vec()
+        });
+        blockers.chain(holders.chain(waiters).map(move |(state, client)| {
             let name = text(&lock.name, hex);
             let mut row = vec![name, state.to_owned()];
             row.extend(match &client.process {
                 Some(process) => process_cells(process),
-                None => [UNKNOWN, "", "", ""].map(str::to_owned),
+                None if client.value.is_empty() => [UNKNOWN, "", "", ""].map(str::to_owned),
+                None => [&text(&client.value, hex), "candidate", "", ""].map(str::to_owned),
             });
             row
-        })
+        }))
     });
     Table {
         columns: &["lock", "state", "host", "program", "process", "since"],
@@ -134,6 +147,7 @@ pub(super) fn locks_json(locks: &[LockQueue], hex: bool) -> String {
                 "pid": process.map(|process| process.pid),
                 "since": process.map(|process| time(process.since)),
                 "key": json_text(&client.key, hex),
+                "value": json_text(&client.value, hex),
                 "lease": client.lease,
                 "fencing_token": client.fencing_token,
             })
@@ -145,6 +159,7 @@ pub(super) fn locks_json(locks: &[LockQueue], hex: bool) -> String {
             "name": json_text(&lock.name, hex),
             "holders": clients(&lock.holders),
             "waiters": clients(&lock.waiters),
+            "blockers": lock.blockers.iter().map(|key| json_text(key, hex)).collect::<Value>(),
         })
     });
     locks.collect::<Value>().to_string()
@@ -215,16 +230,18 @@ mod tests {
 
     #[test]
     fn each_client_of_a_lock_has_a_row() {
-        let client = |process| LockClient {
+        let client = |process, value: &'static str| LockClient {
             process,
+            value: value.into(),
             key: "x/2a".into(),
             lease: 42,
             fencing_token: 3,
         };
         let locks = [LockQueue {
             name: b"a \"b\"\n\xff"[..].into(),
-            holders: vec![client(Some(process()))],
-            waiters: vec![client(None)],
+            holders: vec![client(Some(process()), "")],
+            waiters: vec![client(None, ""), client(None, "10.0.0.1:80")],
+            blockers: vec!["x/data".into()],
         }];
         let rows = lock_rows(&locks, false).rows.into_iter();
         let rows: Vec<String> = rows.map(|row| row.join(",")).collect();
@@ -232,8 +249,10 @@ mod tests {
         assert_eq!(
             rows,
             [
+                format!("{name},blocked by,x/data,,,"),
                 format!("{name},held,web-1,make,7,2025-12-24T19:40:33Z"),
                 format!("{name},waiting,unknown,,,"),
+                format!("{name},waiting,10.0.0.1:80,candidate,,"),
             ]
         );
         let json: Value = serde_json::from_str(&locks_json(&locks, false)).expect("it is JSON");

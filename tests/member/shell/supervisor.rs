@@ -186,6 +186,15 @@ async fn a_deleted_key_stops_a_lock_a_leader_and_a_job() {
 }
 
 #[tokio::test]
+async fn a_step_in_a_process_group_of_its_own_ends_with_the_lock() {
+    let server = server().await;
+    let text = "timeout 600 sh -c 'echo $$; exec sleep 600'; true";
+    let (mut running, worker) = start(&server, LOCK, text).await;
+    assert_eq!(run(&server, "del --prefix x/").await, line(0, "1\n", ""));
+    assert_eq!((running.code().await, state(worker)), (Some(1), None));
+}
+
+#[tokio::test]
 async fn a_full_error_output_does_not_stop_a_command() {
     let server = server().await;
     let (_reader, mut writer) = std::io::pipe().expect("a pipe");
@@ -212,8 +221,15 @@ async fn a_program_reads_the_terminal_and_is_suspended_with_its_command() {
         return skip("util-linux's `script` is missing, so there is no terminal");
     }
     let server = server().await;
-    for (line, input) in [(ONCE, ""), (LOCK, "</dev/tty"), (REGISTER, "</dev/tty")] {
-        let program = format!("read a {input}; echo got $a; read a {input}; echo got $a");
+    // Like openssl's prompt, this program is not suspended when it reads in the background.
+    let unsuspended = "trap \"\" TTIN TTOU;";
+    for (line, first, input) in [
+        (ONCE, "", ""),
+        (LOCK, "", "</dev/tty"),
+        (LOCK, unsuspended, "</dev/tty"),
+        (REGISTER, "", "</dev/tty"),
+    ] {
+        let program = format!("{first} read a {input}; echo got $a; read a {input}; echo got $a");
         // A shell with job control continues after Ctrl-Z. It then reads the terminal itself.
         let job = format!("\"$KEYSTEAD\" {line} -- sh -c '{program}'");
         let shell =
