@@ -80,6 +80,7 @@ def _class(package: Package, name: str) -> str:
     of_asyncio = "OnLoop" in ancestors
     bases = [base for base in ancestors if package.has_face(base)]
     in_bases = {each for base in bases for each in [*package.ancestors(base), base]}
+    bases = [base for base in bases if not any(base in package.ancestors(other) for other in bases)]
     members: dict[str, list[str]] = {}
     for owner in [each for each in ancestors if each not in in_bases] + [name]:
         definition = package.classes[owner]

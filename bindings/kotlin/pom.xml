@@ -139,7 +139,10 @@
             <phase>process-test-sources</phase>
             <goals><goal>test-compile</goal></goals>
             <configuration>
-              <sourceDirs><sourceDir>src/test/kotlin</sourceDir></sourceDirs>
+              <sourceDirs>
+                <sourceDir>src/test/kotlin</sourceDir>
+                <sourceDir>${project.basedir}/../../tests/holders/programs</sourceDir>
+              </sourceDirs>
               <args combine.self="override"><arg>-Xsuppress-version-warnings</arg></args>
             </configuration>
           </execution>
@@ -167,6 +170,18 @@
           <useModulePath>false</useModulePath>
           <environmentVariables><KEYSTEAD_BIN>${project.build.directory}/keystead</KEYSTEAD_BIN></environmentVariables>
         </configuration>
+      </plugin>
+      <!-- For tests/holders/run. -->
+      <plugin>
+        <artifactId>maven-dependency-plugin</artifactId>
+        <version>3.8.1</version>
+        <executions>
+          <execution>
+            <phase>test-compile</phase>
+            <goals><goal>build-classpath</goal></goals>
+            <configuration><outputFile>${project.build.directory}/classpath</outputFile></configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <artifactId>maven-source-plugin</artifactId>

@@ -9,7 +9,7 @@
  *
  * ks_wait_get(...) is ks_wait(ks_get(...), ...) with a typed result. keystead/wait.h has such a function for every call.
  *
- * Errors: a function that fails sets *error, if that is NULL. So a program can make several calls and look once, and sees the first error.
+ * Errors: a function that fails sets *error, if that is NULL. So an application can make several calls and look once, and sees the first error.
  * To go on after one, free it and set it to NULL. Wrong arguments make calls that fail, and NULL handles too. error itself may be NULL.
  *
  * Memory: ks_free frees every result, error and handle that a function returns, with all that it points to. Arguments are copied, and need to
@@ -24,7 +24,7 @@
  * parent. The child may close every inherited descriptor before it connects. No process may close descriptors that the library opened in it.
  *
  * Signals: the library installs no handler, raises no SIGPIPE, and its threads block all signals. A signal does not end ks_wait, and a signal
- * handler must not call any function here. To react to signals, poll a signalfd beside a ks_queue, or call ks_cancel from a thread in sigwait.
+ * handler must not call any function here. To react to signals, poll a signalfd alongside a ks_queue, or call ks_cancel from a thread in sigwait.
  *
  * pthread_cancel: no function is a cancellation point. The request stays pending until the function has returned; ks_cancel ends a wait.
  * Asynchronous cancellation and longjmp out of a function or a callback are not allowed.
@@ -38,7 +38,7 @@
  * most; other threads that are waiting for a call stay blocked until the process has ended.
  *
  * Windows: paths are UTF-8, and ks_server_start fails. The DLL stays loaded after FreeLibrary. Never call it from DllMain or from the static
- * destructors of a DLL. The locks are released at the exit only if the program uses a shared C runtime (/MD) and ends by exit or by returning
+ * destructors of a DLL. The locks are released at the exit only if the application uses a shared C runtime (/MD) and ends by exit or by returning
  * from main; otherwise they expire.
  */
 
@@ -67,7 +67,7 @@
 #endif
 
 /**
- * The state of a session, a lock or a leadership, judged by the local clock.
+ * The state of a session, a lock or a leadership, according to the local clock.
  */
 typedef enum ks_state {
   /**
@@ -93,7 +93,7 @@ typedef enum ks_loss {
    */
   KS_LOSS_NONE = 0,
   /**
-   * The server answered no renewal before the lease ran out.
+   * The server confirmed no renewal before the lease ran out.
    */
   KS_LOSS_EXPIRED = 1,
   /**
@@ -489,7 +489,7 @@ typedef enum ks_notice_kind {
    */
   KS_NOTICE_KIND_RESUMED = 3,
   /**
-   * `kvs` has a page of the current keys. A program that keeps a copy clears it at page 0 and adds the keys of each page.
+   * `kvs` has a page of the current keys. An application that keeps a copy clears it at page 0 and adds the keys of each page.
    */
   KS_NOTICE_KIND_RESET = 4,
   /**
@@ -630,12 +630,12 @@ typedef struct ks_client ks_client;
 typedef struct ks_guard ks_guard;
 
 /**
- * A run of a job, which this process has to itself. If it is freed before `ks_job_finish`, or the process ends, the job counts as died.
+ * A run of a job, which this process has to itself. If it is freed before `ks_job_finish`, or the process exits, the job counts as died.
  */
 typedef struct ks_job_run ks_job_run;
 
 /**
- * Observes who leads. Freeing it ends that.
+ * Observes who leads. Freeing it stops it.
  */
 typedef struct ks_observer ks_observer;
 
@@ -651,7 +651,7 @@ typedef struct ks_queue ks_queue;
 typedef struct ks_registration ks_registration;
 
 /**
- * The current endpoints of a service. Freeing it ends that.
+ * The current endpoints of a service. Freeing it stops it.
  */
 typedef struct ks_resolver ks_resolver;
 
@@ -691,7 +691,7 @@ typedef struct ks_stm ks_stm;
 typedef struct ks_stm_run ks_stm_run;
 
 /**
- * The changes of a cache. Freeing it ends that.
+ * The changes of a cache. Freeing it stops it.
  */
 typedef struct ks_subscription ks_subscription;
 
@@ -701,7 +701,7 @@ typedef struct ks_subscription ks_subscription;
 typedef struct ks_update ks_update;
 
 /**
- * A running watch. It survives lost connections and misses nothing: what it cannot deliver, it tells. Freeing it ends it.
+ * A running watch. It survives lost connections and misses nothing: what it cannot deliver, it reports. Freeing it ends it.
  */
 typedef struct ks_watcher ks_watcher;
 
@@ -795,7 +795,7 @@ typedef struct ks_error {
    */
   const char *message;
   /**
-   * The endpoint that answered. Empty if none was reached.
+   * The endpoint that responded. Empty if none was reached.
    */
   const char *endpoint;
   /**
@@ -835,7 +835,7 @@ typedef struct ks_lag {
    */
   int64_t staleness_ms;
   /**
-   * The size of the notices that wait for the program.
+   * The size of the notices that wait for the application.
    */
   size_t buffered_bytes;
   /**
@@ -845,7 +845,7 @@ typedef struct ks_lag {
 } ks_lag;
 
 /**
- * Receives the result of a call, or its error; the other one is NULL. The program must free what it gets.
+ * Receives the result of a call, or its error; the other one is NULL. The application must free what it gets.
  */
 typedef void (*ks_callback)(void *user, void *result, struct ks_error *error);
 
@@ -870,7 +870,7 @@ typedef struct ks_connect_options {
    */
   const char *password;
   /**
-   * A PEM file with the authorities for the server's certificate. By default those of the system.
+   * A PEM file with the certificate authorities for the server's certificate. By default those of the system.
    */
   const char *ca;
   /**
@@ -922,7 +922,7 @@ typedef struct ks_connect_options {
    */
   bool lazy;
   /**
-   * A folder with endpoints and certificates, for what is not given here. With it, no variable is read.
+   * A directory with endpoints and certificates, for what is not given here. With it, no variable is read.
    */
   const char *profile;
 } ks_connect_options;
@@ -969,7 +969,7 @@ typedef struct ks_lock_options {
   size_t size;
   /**
    * How long to wait until the lock is free. By default without a limit. After it the call fails with `KS_ERROR_KIND_LOCK_TIMEOUT`, or
-   * with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not answer, and certainly holds nothing.
+   * with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not respond, and certainly holds nothing.
    */
   int64_t timeout_ms;
   /**
@@ -1004,7 +1004,7 @@ typedef struct ks_tick {
    */
   int64_t fired_ms;
   /**
-   * The tick itself, in milliseconds since 1970, for a scheduler that tells when a run was due. It is cut to whole seconds. Not together
+   * The tick itself, in milliseconds since 1970, for a scheduler that reports when a run was due. It is cut to whole seconds. Not together
    * with the other fields.
    */
   int64_t scheduled_ms;
@@ -1069,7 +1069,7 @@ typedef struct ks_range_options {
    */
   bool descending;
   /**
-   * Any member answers with what it knows, which may be old.
+   * Any member responds with what it knows, which may be old.
    */
   bool serializable;
   /**
@@ -1119,7 +1119,7 @@ typedef struct ks_scan_options {
    */
   bool keys_only;
   /**
-   * Any member answers with what it knows, which may be old.
+   * Any member responds with what it knows, which may be old.
    */
   bool serializable;
 } ks_scan_options;
@@ -1300,17 +1300,17 @@ typedef struct ks_completion {
    */
   uint64_t token;
   /**
-   * The call's result, which the program must free.
+   * The call's result, which the application must free.
    */
   void *result;
   /**
-   * The call's error, which the program must free. NULL after a success.
+   * The call's error, which the application must free. NULL after a success.
    */
   struct ks_error *error;
 } ks_completion;
 
 /**
- * Checks the program's health. Returns NULL if it is healthy, and otherwise the reason, which must stay valid until the function's next
+ * Checks the application's health. Returns NULL if it is healthy, and otherwise the reason, which must stay valid until the function's next
  * call or the `release` of its check.
  */
 typedef const char *(*ks_check_function)(void *user);
@@ -1363,7 +1363,7 @@ typedef struct ks_check {
    */
   int64_t success_threshold;
   /**
-   * For a URL with TLS: a PEM file with the authorities for the server's certificate. By default those of the system.
+   * For a URL with TLS: a PEM file with the certificate authorities for the server's certificate. By default those of the system.
    */
   const char *ca;
   /**
@@ -1545,7 +1545,7 @@ typedef struct ks_watch_options {
    */
   uint32_t max_keys;
   /**
-   * How many bytes of notices may wait for the program before the server is asked to stop for a while.
+   * How many bytes of notices may wait for the application before the server is asked to stop for a while.
    */
   size_t buffer_bytes;
 } ks_watch_options;
@@ -1611,7 +1611,7 @@ typedef struct ks_event {
 } ks_event;
 
 /**
- * What a cache tells.
+ * What a cache reports.
  */
 typedef struct ks_cache_notice {
   /**
@@ -1655,7 +1655,7 @@ typedef struct ks_cache_notices {
 } ks_cache_notices;
 
 /**
- * Where an answer comes from.
+ * The member and revision of a response.
  */
 typedef struct ks_header {
   /**
@@ -1663,7 +1663,7 @@ typedef struct ks_header {
    */
   uint64_t cluster_id;
   /**
-   * The id of the member that answered.
+   * The id of the member that responded.
    */
   uint64_t member_id;
   /**
@@ -1681,7 +1681,7 @@ typedef struct ks_header {
  */
 typedef struct ks_delete_result {
   /**
-   * Where the answer comes from.
+   * The member and revision of the response.
    */
   struct ks_header header;
   /**
@@ -1703,7 +1703,7 @@ typedef struct ks_delete_result {
  */
 typedef struct ks_hash_result {
   /**
-   * Where the answer comes from.
+   * The member and revision of the response.
    */
   struct ks_header header;
   /**
@@ -1859,7 +1859,7 @@ typedef struct ks_leader_event {
  */
 typedef struct ks_lease {
   /**
-   * Where the answer comes from.
+   * The member and revision of the response.
    */
   struct ks_header header;
   /**
@@ -2023,7 +2023,7 @@ typedef struct ks_members {
 } ks_members;
 
 /**
- * What a watch tells.
+ * What a watch reports.
  */
 typedef struct ks_notice {
   /**
@@ -2087,7 +2087,7 @@ typedef struct ks_notices {
  */
 typedef struct ks_range_result {
   /**
-   * Where the answer comes from.
+   * The member and revision of the response.
    */
   struct ks_header header;
   /**
@@ -2113,7 +2113,7 @@ typedef struct ks_range_result {
  */
 typedef struct ks_put_result {
   /**
-   * Where the answer comes from. `header.revision` is the revision of the write.
+   * The member and revision of the response. `header.revision` is the revision of the write.
    */
   struct ks_header header;
   /**
@@ -2127,7 +2127,7 @@ typedef struct ks_put_result {
  */
 typedef struct ks_txn_result {
   /**
-   * Where the answer comes from.
+   * The member and revision of the response.
    */
   struct ks_header header;
   /**
@@ -2307,7 +2307,7 @@ typedef struct ks_snapshot {
  */
 typedef struct ks_status {
   /**
-   * Where the answer comes from.
+   * The member and revision of the response.
    */
   struct ks_header header;
   /**
@@ -2390,13 +2390,13 @@ ks_keys ks_from_key(ks_bytes key);
 ks_keys ks_between(ks_bytes key, ks_bytes end);
 
 /**
- * Turns authentication on. There must be a user `root` with the role `root`. Result: a `ks_header`.
+ * Enables authentication. There must be a user `root` with the role `root`. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_auth_enable(ks_client *client);
 
 /**
- * Turns authentication off. Result: a `ks_header`.
+ * Disables authentication. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_auth_disable(ks_client *client);
@@ -2438,13 +2438,13 @@ KS_MUST_USE
 ks_call *ks_user_change_password(ks_client *client, const char *name, const char *password);
 
 /**
- * Gives a role to a user. Result: a `ks_header`.
+ * Grants a role to a user. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_user_grant_role(ks_client *client, const char *name, const char *role);
 
 /**
- * Takes a role from a user. Result: a `ks_header`.
+ * Revokes a role from a user. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_user_revoke_role(ks_client *client, const char *name, const char *role);
@@ -2474,13 +2474,13 @@ KS_MUST_USE
 ks_call *ks_role_list(ks_client *client);
 
 /**
- * Permits a role to use keys; `access` is a `ks_access`. Result: a `ks_header`.
+ * Grants a role access to keys; `access` is a `ks_access`. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_role_grant(ks_client *client, const char *role, int access, ks_keys keys);
 
 /**
- * Takes the permission for exactly these keys from a role. Result: a `ks_header`.
+ * Revokes the permission for exactly these keys from a role. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_role_revoke(ks_client *client, const char *role, ks_keys keys);
@@ -2504,9 +2504,15 @@ ks_kv *ks_cache_get(ks_cache *cache, ks_bytes key, ks_error **error);
 ks_cache_view *ks_cache_range(ks_cache *cache, ks_keys keys, ks_error **error);
 
 /**
- * How far the cache is behind the server. Sends nothing.
+ * How far the cache is behind the server. Sends no request.
  */
 ks_lag *ks_cache_lag(ks_cache *cache, ks_error **error);
+
+/**
+ * Whether the keys are current. Otherwise returns false, with the cause as the error, like `ks_resolver_check`. Sends no request.
+ */
+bool ks_cache_check(ks_cache *cache,
+                    ks_error **error);
 
 /**
  * Closes the cache. Its handle must still be freed. Returns false if there is no such cache.
@@ -2525,7 +2531,7 @@ ks_subscription *ks_cache_subscribe(ks_cache *cache,
 bool ks_subscription_cancel(ks_subscription *subscription);
 
 /**
- * Waits until the cache has every write that ended before this call. Result: an `int64_t` with its revision.
+ * Waits until the cache has every write that completed before this call. Result: an `int64_t` with its revision.
  */
 KS_MUST_USE
 ks_call *ks_cache_sync(ks_cache *cache);
@@ -2547,7 +2553,7 @@ ks_call *ks_subscription_next(ks_subscription *subscription,
 /**
  * Runs a call and waits for its result, for `timeout_ms` at most; less than 0 means without a limit.
  *
- * Returns the result that the call's function names, which the program must free. After a failure it returns NULL and sets `error`.
+ * Returns the result that the call's function names, which the application must free. After a failure it returns NULL and sets `error`.
  *
  * After a timeout a write may have been applied; the error says so. `ks_cancel` on another thread ends the wait early.
  */
@@ -2582,7 +2588,7 @@ bool ks_submit(ks_call *call,
 /**
  * Cancels a call and ends its handle. A write may have been applied already, or may still be applied.
  *
- * Returns true if the program will get no result: its callback never runs, its queue gets nothing. Returns false if the result was delivered
+ * Returns true if the application will get no result: its callback never runs, its queue gets nothing. Returns false if the result was delivered
  * before; if the callback is running on another thread, waits until it has returned. So after `ks_cancel` a callback never uses its `user`.
  */
 bool ks_cancel(ks_call *call);
@@ -2676,7 +2682,7 @@ KS_MUST_USE
 ks_call *ks_member_remove(ks_client *client, uint64_t id);
 
 /**
- * Gives a learner a vote. Result: a `ks_members`.
+ * Promotes a learner to a voting member. Result: a `ks_members`.
  */
 KS_MUST_USE
 ks_call *ks_member_promote(ks_client *client, uint64_t id);
@@ -2692,9 +2698,15 @@ ks_call *ks_campaign(ks_client *client,
                             const ks_lock_options *options);
 
 /**
- * Observes an election. Sends nothing. NULL, with an error, if an argument is wrong.
+ * Observes an election. Sends no request. NULL, with an error, if an argument is wrong.
  */
 ks_observer *ks_observe(ks_client *client, ks_bytes name, ks_error **error);
+
+/**
+ * Closes the observer, so that waiting and later calls fail with `KS_ERROR_KIND_CLOSED`. Its handle must still be freed. Returns false if
+ * there is no such observer.
+ */
+bool ks_observer_close(ks_observer *observer);
 
 /**
  * Changes the value that observers of the election see. No result.
@@ -2757,7 +2769,7 @@ ks_call *ks_job_start_tick(ks_client *client,
                                   const ks_tick *tick);
 
 /**
- * Whether this process still has the run to itself, judged by the local clock. Sends nothing.
+ * Whether this process still has the run to itself, according to the local clock. Sends no request.
  */
 ks_state ks_job_run_state(ks_job_run *run);
 
@@ -2789,7 +2801,7 @@ KS_MUST_USE
 ks_call *ks_range(ks_client *client, ks_keys keys, const ks_range_options *options);
 
 /**
- * Prepares a scan. Sends nothing. `options` may be NULL. NULL, with an error, if an argument is wrong.
+ * Prepares a scan. Sends no request. `options` may be NULL. NULL, with an error, if an argument is wrong.
  */
 ks_scanner *ks_scan(ks_client *client,
                            ks_keys keys,
@@ -2845,10 +2857,12 @@ KS_MUST_USE
 ks_call *ks_get(ks_client *client, ks_bytes key);
 
 /**
- * Drops the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
+ * Compacts the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
  */
 KS_MUST_USE
-ks_call *ks_compact(ks_client *client, int64_t revision, bool physical);
+ks_call *ks_compact(ks_client *client,
+                           int64_t revision,
+                           bool physical);
 
 /**
  * Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
@@ -2857,7 +2871,7 @@ KS_MUST_USE
 ks_call *ks_scan_next(ks_scanner *scanner);
 
 /**
- * Grants a lease of `ttl_ms`, at least a second. It ends unless `ks_lease_keep_alive` renews it; `ks_session_open` does that by itself.
+ * Grants a lease of `ttl_ms`, at least a second. It expires unless `ks_lease_keep_alive` renews it; `ks_session_open` does that by itself.
  * Result: a `ks_lease`.
  */
 KS_MUST_USE
@@ -2883,7 +2897,7 @@ KS_MUST_USE
 ks_call *ks_lease_keep_alive(ks_client *client, int64_t lease);
 
 /**
- * Ends a lease and deletes the keys that are attached to it. Result: a `ks_header`.
+ * Revokes a lease and deletes the keys that are attached to it. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_lease_revoke(ks_client *client, int64_t lease);
@@ -2962,17 +2976,17 @@ ks_bytes *ks_guard_key(ks_guard *guard, ks_error **error);
 int64_t ks_guard_lease(ks_guard *guard);
 
 /**
- * Whether the lock is held, judged by the local clock. Sends nothing.
+ * Whether the lock is held, according to the local clock. Sends no request.
  */
 ks_state ks_guard_state(ks_guard *guard);
 
 /**
- * Why the lock was lost. Sends nothing.
+ * Why the lock was lost. Sends no request.
  */
 ks_loss ks_guard_loss(ks_guard *guard);
 
 /**
- * Returns true if the lock is held, judged by the local clock; otherwise false, with an error that names the reason. Sends nothing.
+ * Returns true if the lock is held, according to the local clock; otherwise false, with an error that names the reason. Sends no request.
  */
 bool ks_guard_check(ks_guard *guard,
                     ks_error **error);
@@ -3026,7 +3040,7 @@ bool ks_set_log(ks_log_callback callback,
                 ks_error **error);
 
 /**
- * Reads the status of the member that answers. Result: a `ks_status`.
+ * Reads the status of the member that responds. Result: a `ks_status`.
  */
 KS_MUST_USE
 ks_call *ks_member_status(ks_client *client);
@@ -3056,7 +3070,7 @@ KS_MUST_USE
 ks_call *ks_disarm(ks_client *client, uint64_t member_id, int kind);
 
 /**
- * Gives the leadership to the member `target`. The leader must answer: see `ks_at`. Result: a `ks_header`.
+ * Transfers the Raft leadership to the member `target`. The leader must respond: see `ks_at`. Result: a `ks_header`.
  */
 KS_MUST_USE
 ks_call *ks_move_leader(ks_client *client, uint64_t target);
@@ -3098,16 +3112,48 @@ int ks_queue_descriptor(ks_queue *queue);
 bool ks_queue_next(ks_queue *queue, ks_completion *completion);
 
 /**
- * Takes the first item of a queue, and waits up to `timeout_ms` if there is none; less than 0 means without a limit. Result: a `ks_bytes`. Each
- * item goes to one taker.
+ * Claims the first unclaimed item of a queue, and waits for one if necessary. `options` may be NULL. Result: a `ks_guard`, for
+ * `ks_claimed_item` and `ks_ack`. The item returns to the queue if the guard is released or lost before that.
  *
- * After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` and has taken nothing. The time limit of `ks_wait`, or `ks_cancel`,
- * may lose an item that was being taken.
+ * After the timeout in `options`, the call fails as `ks_dequeue` does.
+ */
+KS_MUST_USE
+ks_call *ks_claim(ks_client *client,
+                         ks_bytes name,
+                         const ks_lock_options *options);
+
+/**
+ * The value of a claimed item. NULL, with an error, if the guard is not from `ks_claim`.
+ */
+ks_bytes *ks_claimed_item(ks_guard *guard, ks_error **error);
+
+/**
+ * Removes the first unclaimed item of a queue, and waits up to `timeout_ms` if there is none; less than 0 means without a limit.
+ * Result: a `ks_bytes`.
+ *
+ * After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` if the queue is empty, and with `KS_ERROR_KIND_UNAVAILABLE` if the
+ * cluster did not respond. A timeout or a cancellation loses no item.
  */
 KS_MUST_USE
 ks_call *ks_dequeue(ks_client *client,
                            ks_bytes name,
                            int64_t timeout_ms);
+
+/**
+ * Waits up to `timeout_ms` until a barrier is released. No result. After that time the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` if
+ * the barrier is still held, and with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not respond.
+ */
+KS_MUST_USE
+ks_call *ks_barrier_wait_for(ks_client *client,
+                                    ks_bytes name,
+                                    int64_t timeout_ms);
+
+/**
+ * Acknowledges a claimed item, which removes it from its queue. The handle must still be freed. No result. Fails with
+ * `KS_ERROR_KIND_LOCK_LOST` if the claim was lost, so that another consumer may process the item.
+ */
+KS_MUST_USE
+ks_call *ks_ack(ks_guard *guard);
 
 /**
  * Adds an item to the end of a queue in the store. No result.
@@ -3128,7 +3174,7 @@ KS_MUST_USE
 ks_call *ks_barrier_release(ks_client *client, ks_bytes name);
 
 /**
- * Waits until a barrier is open. No result.
+ * Waits until a barrier is released, even if it is held again at once. No result. See also `ks_barrier_wait_for`.
  */
 KS_MUST_USE
 ks_call *ks_barrier_wait(ks_client *client, ks_bytes name);
@@ -3163,7 +3209,7 @@ ks_call *ks_register_checked(ks_client *client,
 ks_bytes *ks_registration_key(ks_registration *registration, ks_error **error);
 
 /**
- * Whether an endpoint is registered, as far as this process knows. Sends nothing. NULL, with an error, if there is no such registration.
+ * Whether an endpoint is registered, as far as this process knows. Sends no request. NULL, with an error, if there is no such registration.
  */
 ks_registration_status *ks_registration_look(ks_registration *registration,
                                                     ks_error **error);
@@ -3176,7 +3222,7 @@ ks_call *ks_registration_changed(ks_registration *registration,
                                         const ks_registration_status *seen);
 
 /**
- * The state of a registration, as far as this process knows. Sends nothing. `KS_ENDPOINT_STATE_LOST` if there is no such registration.
+ * The state of a registration, as far as this process knows. Sends no request. `KS_ENDPOINT_STATE_LOST` if there is no such registration.
  */
 ks_endpoint_state ks_registration_state(ks_registration *registration);
 
@@ -3187,7 +3233,7 @@ KS_MUST_USE
 ks_call *ks_registration_state_changed(ks_registration *registration, int32_t seen);
 
 /**
- * Why the check of a registration fails. Sends nothing. NULL without an error while the endpoint counts as healthy.
+ * Why the check of a registration fails. Sends no request. NULL without an error while the endpoint counts as healthy.
  */
 ks_check_failure *ks_registration_failure(ks_registration *registration, ks_error **error);
 
@@ -3238,7 +3284,7 @@ ks_service_endpoint *ks_resolver_pick(ks_resolver *resolver,
 ks_service_endpoint *ks_resolver_pick_weighted(ks_resolver *resolver, ks_error **error);
 
 /**
- * Reports that an address did not answer, so that this resolver avoids it for a while. Sends nothing, and ignores an unknown address.
+ * Reports that an address did not respond, so that this resolver avoids it for a while. Sends no request, and ignores an unknown address.
  * Returns false, with an error, if an argument is wrong.
  */
 bool ks_resolver_report_failure(ks_resolver *resolver,
@@ -3254,12 +3300,19 @@ ks_call *ks_resolver_changed(ks_resolver *resolver,
                                     const ks_service_endpoints *seen);
 
 /**
+ * Whether the endpoints are current. Otherwise returns false, and the error says why: the cluster is unreachable, a permission is
+ * missing, or the resolver was closed. Unless it was closed, it keeps its last endpoints and recovers by itself. Sends no request.
+ */
+bool ks_resolver_check(ks_resolver *resolver,
+                       ks_error **error);
+
+/**
  * Closes the resolver. Its handle must still be freed. Returns false if there is no such resolver.
  */
 bool ks_resolver_close(ks_resolver *resolver);
 
 /**
- * Waits until the resolver knows every registration that ended before this call. Result: an `int64_t` with its revision.
+ * Waits until the resolver knows every registration that completed before this call. Result: an `int64_t` with its revision.
  */
 KS_MUST_USE
 ks_call *ks_resolver_sync(ks_resolver *resolver);
@@ -3319,12 +3372,12 @@ int64_t ks_session_ttl_ms(ks_session *session);
 int64_t ks_session_remaining_ms(ks_session *session);
 
 /**
- * The session's state. Sends nothing.
+ * The session's state. Sends no request.
  */
 ks_state ks_session_state(ks_session *session);
 
 /**
- * Why the session was lost. Sends nothing.
+ * Why the session was lost. Sends no request.
  */
 ks_loss ks_session_loss(ks_session *session);
 
@@ -3347,7 +3400,7 @@ KS_MUST_USE
 ks_call *ks_session_put(ks_session *session, ks_bytes key, ks_bytes value);
 
 /**
- * Ends the session and deletes its keys. The handle must still be freed. No result.
+ * Closes the session and deletes its keys. The handle must still be freed. No result.
  */
 KS_MUST_USE
 ks_call *ks_session_close(ks_session *session);
@@ -3363,7 +3416,7 @@ int __wrap_socketpair(int domain, int kind, int protocol, int (*pair)[2]);
 int __wrap_fcntl(int descriptor, int command, long argument);
 
 /**
- * Prepares runs; `isolation` is a `ks_isolation`. Sends nothing. NULL, with an error, if an argument is wrong.
+ * Prepares runs; `isolation` is a `ks_isolation`. Sends no request. NULL, with an error, if an argument is wrong.
  */
 ks_stm *ks_stm_new(ks_client *client, int isolation, ks_error **error);
 
@@ -3380,6 +3433,12 @@ bool ks_stm_put(ks_stm_run *run,
  * Deletes a key with the commit. Returns false, with an error, if the run has ended or an argument is wrong.
  */
 bool ks_stm_delete(ks_stm_run *run, ks_bytes key, ks_error **error);
+
+/**
+ * Whether a read of this run has failed because of a compaction. Then call `ks_stm_commit`, which writes nothing and returns 0, and begin
+ * another run. Sends no request.
+ */
+bool ks_stm_is_outdated(ks_stm_run *run);
 
 /**
  * Begins a run. Result: a `ks_stm_run`.
@@ -3413,7 +3472,7 @@ KS_MUST_USE
 ks_call *ks_txn_run(ks_client *client, const ks_txn *txn);
 
 /**
- * Prepares an update of a key. Sends nothing. NULL, with an error, if an argument is wrong.
+ * Prepares an update of a key. Sends no request. NULL, with an error, if an argument is wrong.
  */
 ks_update *ks_update_new(ks_client *client, ks_bytes key, ks_error **error);
 
@@ -3426,7 +3485,7 @@ ks_call *ks_update_write(ks_update *update,
                                 ks_bytes value);
 
 /**
- * The key as it was last read. Sends nothing. NULL without an error if it did not exist.
+ * The key as it was last read. Sends no request. NULL without an error if it did not exist.
  */
 ks_kv *ks_update_current(ks_update *update, ks_error **error);
 
@@ -3443,12 +3502,12 @@ KS_MUST_USE
 ks_call *ks_watch(ks_client *client, ks_keys keys, const ks_watch_options *options);
 
 /**
- * Ends the watch and drops the notices that were not read. Its handle must still be freed. Returns false if there is no such watch.
+ * Cancels the watch and drops the notices that were not read. Its handle must still be freed. Returns false if there is no such watch.
  */
 bool ks_watch_cancel(ks_watcher *watcher);
 
 /**
- * How far the watch is behind the server. Sends nothing. NULL, with an error, if there is no such watch.
+ * How far the watch is behind the server. Sends no request. NULL, with an error, if there is no such watch.
  */
 ks_lag *ks_watch_lag(ks_watcher *watcher, ks_error **error);
 

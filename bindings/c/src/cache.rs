@@ -110,6 +110,17 @@ pub unsafe extern "C" fn ks_cache_lag(
     unsafe { now(error, std::ptr::null_mut(), lag) }
 }
 
+/// Whether the keys are current. Otherwise returns false, with the cause as the error, like `ks_resolver_check`. Sends no request.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_cache_check(cache: *mut ks_cache, error: *mut *mut ks_error) -> bool {
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe {
+        now(error, false, || {
+            handles::get(cache)?.error().map_or(Ok(true), Err)
+        })
+    }
+}
+
 /// Closes the cache. Its handle must still be freed. Returns false if there is no such cache.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cache_close(cache: *mut ks_cache) -> bool {

@@ -37,7 +37,7 @@ pub unsafe extern "C" fn ks_campaign(
 
 /// Observes who leads. Freeing it stops it.
 pub struct ks_observer(());
-handle!(ks_observer => facade::LeaderObserver, "observer");
+handle!(ks_observer => facade::LeaderObserver, "observer", |observer| observer.close());
 
 /// Observes an election. Sends no request. NULL, with an error, if an argument is wrong.
 #[unsafe(no_mangle)]
@@ -53,6 +53,13 @@ pub unsafe extern "C" fn ks_observe(
             Ok(handles::add(election.observe()))
         })
     }
+}
+
+/// Closes the observer, so that waiting and later calls fail with `KS_ERROR_KIND_CLOSED`. Its handle must still be freed. Returns false if
+/// there is no such observer.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_observer_close(observer: *mut ks_observer) -> bool {
+    handles::with(observer, |observer| observer.close()).is_ok()
 }
 
 /// The kinds of changes of an election.

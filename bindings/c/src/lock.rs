@@ -58,7 +58,7 @@ pub(crate) struct Wanted {
 
 /// # Safety
 /// The pointers are valid.
-unsafe fn wanted(
+pub(crate) unsafe fn wanted(
     client: *mut ks_client,
     name: ks_bytes,
     given: *const ks_lock_options,

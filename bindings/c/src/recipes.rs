@@ -1,28 +1,89 @@
 //! Barriers and queues.
 
+use std::time::Duration;
+
 use crate::arguments::ks_bytes;
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
+use crate::error::{ks_error, now};
 use crate::handles;
+use crate::lock::{ks_guard, ks_lock_options, wanted};
+use crate::memory::result;
+use crate::records::Record as _;
 
-/// Takes the first item of a queue, and waits up to `timeout_ms` if there is none; less than 0 means without a limit. Result: a `ks_bytes`. Each
-/// item goes to one consumer.
+/// Claims the first unclaimed item of a queue, and waits for one if necessary. `options` may be NULL. Result: a `ks_guard`, for
+/// `ks_claimed_item` and `ks_ack`. The item returns to the queue if the guard is released or lost before that.
 ///
-/// After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` and has taken nothing. The time limit of `ks_wait`, or `ks_cancel`,
-/// may lose an item that was being taken.
+/// After the timeout in `options`, the call fails as `ks_dequeue` does.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_claim(
+    client: *mut ks_client,
+    name: ks_bytes,
+    options: *const ks_lock_options,
+) -> *mut ks_call {
+    prepare(|| {
+        // SAFETY: the program passes valid pointers, as the header says.
+        let wanted = unsafe { wanted(client, name, options) }?;
+        let queue = wanted.client.queue(wanted.name);
+        Ok(queue.claim(wanted.session, wanted.ttl, wanted.timeout))
+    })
+}
+
+/// The value of a claimed item. NULL, with an error, if the guard is not from `ks_claim`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_claimed_item(
+    guard: *mut ks_guard,
+    error: *mut *mut ks_error,
+) -> *mut ks_bytes {
+    let item = || {
+        let item = handles::get(guard)?.item()?;
+        Ok(result(|arena| item.record(arena)))
+    };
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe { now(error, std::ptr::null_mut(), item) }
+}
+
+/// Removes the first unclaimed item of a queue, and waits up to `timeout_ms` if there is none; less than 0 means without a limit.
+/// Result: a `ks_bytes`.
+///
+/// After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` if the queue is empty, and with `KS_ERROR_KIND_UNAVAILABLE` if the
+/// cluster did not respond. A timeout or a cancellation loses no item.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_dequeue(
     client: *mut ks_client,
     name: ks_bytes,
     timeout_ms: i64,
 ) -> *mut ks_call {
-    let limit = u64::try_from(timeout_ms).ok();
-    let limit = limit.map(std::time::Duration::from_millis);
+    let limit = limit(timeout_ms);
     // SAFETY: the program passes valid bytes, as the header says.
     prepare(|| unsafe { Ok(handles::get(client)?.queue(name.name()?).dequeue(limit)) })
 }
 
+/// Waits up to `timeout_ms` until a barrier is released. No result. After that time the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` if
+/// the barrier is still held, and with `KS_ERROR_KIND_UNAVAILABLE` if the cluster did not respond.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_barrier_wait_for(
+    client: *mut ks_client,
+    name: ks_bytes,
+    timeout_ms: i64,
+) -> *mut ks_call {
+    let limit = limit(timeout_ms);
+    // SAFETY: the program passes valid bytes, as the header says.
+    prepare(|| unsafe { Ok(handles::get(client)?.barrier(name.name()?).wait(limit)) })
+}
+
+fn limit(timeout_ms: i64) -> Option<Duration> {
+    u64::try_from(timeout_ms).ok().map(Duration::from_millis)
+}
+
 // From here on, bindings/generate writes the code.
+
+/// Acknowledges a claimed item, which removes it from its queue. The handle must still be freed. No result. Fails with
+/// `KS_ERROR_KIND_LOCK_LOST` if the claim was lost, so that another consumer may process the item.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_ack(guard: *mut ks_guard) -> *mut ks_call {
+    prepare(|| Ok(handles::get(guard)?.ack()))
+}
 
 /// Adds an item to the end of a queue in the store. No result.
 #[unsafe(no_mangle)]
@@ -56,7 +117,7 @@ pub unsafe extern "C" fn ks_barrier_release(
     prepare(|| unsafe { Ok(handles::get(client)?.barrier(name.name()?).release()) })
 }
 
-/// Waits until a barrier is open. No result.
+/// Waits until a barrier is released, even if it is held again at once. No result. See also `ks_barrier_wait_for`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_barrier_wait(client: *mut ks_client, name: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.

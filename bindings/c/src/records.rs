@@ -34,6 +34,12 @@ impl Answer for facade::Reservation<Vec<facade::KeyValue>> {
     }
 }
 
+impl Answer for facade::Delivery {
+    fn answer(self) -> Result<*mut c_void> {
+        self.accept().answer()
+    }
+}
+
 /// A value with a struct in C.
 pub(crate) trait Record {
     /// The struct.
@@ -417,7 +423,7 @@ impl Record for facade::Endpoint {
     fn record(&self, arena: &Arena) -> ks_service_endpoint {
         ks_service_endpoint {
             address: arena.text(&self.address),
-            metadata: arena.text(&self.metadata.to_string()),
+            metadata: arena.text(&self.metadata),
         }
     }
 }

@@ -154,8 +154,23 @@ pub unsafe extern "C" fn ks_resolver_changed(
                 known.push(arguments::endpoint(address, &metadata)?);
             }
         }
-        Ok(handles::get(resolver)?.changed(known))
+        Ok(handles::get(resolver)?.changed(known, None))
     })
+}
+
+/// Whether the endpoints are current. Otherwise returns false, and the error says why: the cluster is unreachable, a permission is
+/// missing, or the resolver was closed. Unless it was closed, it keeps its last endpoints and recovers by itself. Sends no request.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_resolver_check(
+    resolver: *mut ks_resolver,
+    error: *mut *mut ks_error,
+) -> bool {
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe {
+        now(error, false, || {
+            handles::get(resolver)?.error().map_or(Ok(true), Err)
+        })
+    }
 }
 
 /// Closes the resolver. Its handle must still be freed. Returns false if there is no such resolver.

@@ -49,7 +49,7 @@ impl Record for facade::RegistryEntry {
 
     fn record(&self, arena: &Arena) -> ks_registry_entry {
         ks_registry_entry {
-            endpoint: self.endpoint.record(arena),
+            endpoint: self.raw_endpoint().record(arena),
             failure: arena.optional(self.failure.as_ref().map(|it| it.record(arena))),
             process: arena.optional(self.process.as_ref().map(|it| it.record(arena))),
         }

@@ -137,6 +137,13 @@ pub unsafe extern "C" fn ks_stm_delete(
     }
 }
 
+/// Whether a read of this run has failed because of a compaction. Then call `ks_stm_commit`, which writes nothing and returns 0, and begin
+/// another run. Sends no request.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_stm_is_outdated(run: *mut ks_stm_run) -> bool {
+    handles::with(run, |run| run.is_outdated()).unwrap_or(false)
+}
+
 // From here on, bindings/generate writes the code.
 
 /// Begins a run. Result: a `ks_stm_run`.

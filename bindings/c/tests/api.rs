@@ -46,6 +46,7 @@ fn is_wanted(entry: &Value) -> bool {
 fn every_method_has_a_function_that_a_scenario_calls() {
     let mut api = table("../api.toml");
     api.remove("scenarios");
+    api.remove("lifetimes");
     let (header, scenarios) = (read(here("include/keystead.h")), scenarios());
     let (declared, called) = (functions(&header), functions(&scenarios));
     for (class, methods) in &api {
@@ -69,6 +70,7 @@ fn every_method_has_a_function_that_a_scenario_calls() {
 #[test]
 fn every_scenario_runs() {
     let mut api = table("../api.toml");
+    api.remove("lifetimes");
     let others = api.remove("scenarios").expect("it is there");
     let others = others["names"].as_array().expect("a list").clone();
     let classes = api.values().filter_map(Value::as_table);
@@ -83,6 +85,27 @@ fn every_scenario_runs() {
                 runs.contains(&format!("{run}({scenario})")),
                 "{run}({scenario})"
             );
+        }
+    }
+}
+
+/// The tests of each language check that the listed methods exist, so this holds for all of them.
+#[test]
+fn every_long_lived_object_can_be_closed() {
+    let mut api = table("../api.toml");
+    let lifetimes = api.remove("lifetimes").expect("it is there");
+    for (class, methods) in &api {
+        let has = |method: &str| methods.get(method).is_some();
+        let mut waits = ["next", "changed", "lost"].into_iter().filter(|it| has(it));
+        let Some(lifetime) = lifetimes.get(class) else {
+            assert_eq!(waits.next(), None, "{class} is not in [lifetimes]");
+            continue;
+        };
+        let listed = lifetime["waits"].as_array().expect("a list");
+        assert!(waits.all(|it| listed.contains(&it.into())), "{class}");
+        let needed = listed.iter().chain([&lifetime["close"]]);
+        for method in needed.chain(lifetime.get("health")) {
+            assert!(has(method.as_str().expect("a name")), "{class}.{method}");
         }
     }
 }

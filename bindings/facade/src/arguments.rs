@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use keystead_client::bytes::Bytes;
 use keystead_client::{
-    Cron, Delete, Endpoint, Expected, KeyRange, OnGap, Order, Put, Resolve, Sort, SortBy, Tick,
-    Watch, serde_json,
+    Cron, Delete, Expected, KeyRange, OnGap, Order, Put, RawEndpoint as Endpoint, Resolve, Sort,
+    SortBy, Tick, Watch,
 };
 
 use crate::job::JobSchedule;
@@ -236,11 +236,12 @@ pub fn endpoint(address: String, metadata: &str) -> Result<Endpoint> {
     if address.is_empty() {
         return Err(Refused::Value("an address must not be empty".into()));
     }
-    let metadata = serde_json::from_str(metadata);
-    Ok(Endpoint {
-        address,
-        metadata: metadata.map_err(|error| Refused::Value(error.to_string()))?,
-    })
+    let metadata = metadata.trim_ascii().to_owned();
+    let endpoint = Endpoint { address, metadata };
+    endpoint
+        .parse()
+        .map_err(|error| Refused::Value(error.message))?;
+    Ok(endpoint)
 }
 
 /// Adds tags to the metadata of an endpoint.

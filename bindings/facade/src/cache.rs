@@ -84,6 +84,12 @@ impl Cache {
         Ok(self.inner()?.lag())
     }
 
+    /// Why the keys may be stale. `None` while they are current. Sends no request.
+    pub fn error(&self) -> Option<Error> {
+        self.inner()
+            .map_or_else(Some, |it| it.error().map(Error::from))
+    }
+
     /// Waits until the cache contains every write that finished before this call.
     pub fn sync(&self) -> Call<i64> {
         let this = self.clone();

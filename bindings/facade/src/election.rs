@@ -6,7 +6,7 @@ use std::time::Duration;
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
 use keystead_client::{KeyValue, LeaderEvent};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::call::Call;
 use crate::client::Client;
@@ -74,7 +74,10 @@ impl Election {
     pub fn observe(&self) -> LeaderObserver {
         LeaderObserver {
             election: self.clone(),
-            begun: Arc::new(ProcessLocal::new(Mutex::new(None))),
+            begun: Arc::new(ProcessLocal::new((
+                Mutex::new(None),
+                watch::Sender::new(false),
+            ))),
             prefetch: Prefetch::new(),
         }
     }
@@ -85,11 +88,14 @@ impl Election {
     }
 }
 
+/// The client's observer from the first call on, and whether it was closed.
+type Observation = (Mutex<Option<client::Observer>>, watch::Sender<bool>);
+
 /// A stream of the leaders of an election.
 #[derive(Clone)]
 pub struct LeaderObserver {
     election: Election,
-    begun: Arc<ProcessLocal<Mutex<Option<client::Observer>>>>,
+    begun: Arc<ProcessLocal<Observation>>,
     prefetch: Arc<Prefetch<LeaderEvent>>,
 }
 
@@ -97,21 +103,46 @@ impl LeaderObserver {
     /// Waits for the next change of leader or value. Cancelling the call loses no change.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: there was no change within `limit`. See [`client::Observer::next`].
+    /// `DeadlineExceeded`: there was no change within `limit`. `Closed`: the observer was closed. See [`client::Observer::next`].
     pub fn next(&self, limit: Option<Duration>) -> Call<Reservation<LeaderEvent>> {
         let this = self.clone();
         Call::new(async move {
-            let mut begun = this.begun.get().ok_or_else(Error::forked)?.lock().await;
-            let observer = match &mut *begun {
-                Some(observer) => observer,
-                none => none.insert(this.election.get()?.observe()),
+            let (begun, is_closed) = this.begun.get().ok_or_else(Error::forked)?;
+            let mut is_closed = is_closed.subscribe();
+            let next = async {
+                let mut begun = begun.lock().await;
+                let observer = match &mut *begun {
+                    Some(observer) => observer,
+                    none => none.insert(this.election.get()?.observe()),
+                };
+                let fetch = async { Ok(Some(vec![observer.next().await?])) };
+                let reserved = this.prefetch.reserve(1, fetch).await;
+                Ok(reserved.expect("an observer never ends"))
             };
-            let fetch = async { Ok(Some(vec![observer.next().await?])) };
-            let reserved = this.prefetch.reserve(1, fetch).await;
-            Ok(reserved.expect("an observer never ends"))
+            tokio::select! {
+                biased;
+                () = async { drop(is_closed.wait_for(|it| *it).await) } => {}
+                next = next => return next,
+            }
+            begun.lock().await.take();
+            Err(Error {
+                message: "the observer was closed".to_owned(),
+                ..Error::closed()
+            })
         })
         .within(limit, |limit| {
             Error::deadline_exceeded(format!("no change within {limit:?}"))
         })
+    }
+
+    /// Closes the observer. Waiting and later calls fail with `Closed`. Does nothing in a forked child.
+    pub fn close(&self) {
+        if let Some((begun, is_closed)) = self.begun.get() {
+            is_closed.send_replace(true);
+            // Otherwise a waiting call drops it.
+            if let Ok(mut observer) = begun.try_lock() {
+                observer.take();
+            }
+        }
     }
 }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{Leadership, LockGuard, Loss, Put, PutResult, SessionState, Txn, TxnResult};
+use keystead_client::{
+    ClaimedItem, Leadership, LockGuard, Loss, Put, PutResult, SessionState, Txn, TxnResult,
+};
 
 use crate::call::Call;
 use crate::client::Client;
@@ -116,7 +118,7 @@ pub(crate) fn held_if_free(client: &Client, guard: Option<LockGuard>) -> Option<
     guard.map(|guard| Guard::new(client, Held::Lock(guard)))
 }
 
-/// A held lock or leadership. Dropping the last clone releases it in the background. In a forked child it is lost.
+/// A held lock, leadership or claim on a queue item. Dropping the last clone releases it in the background. In a forked child it is lost.
 #[derive(Clone)]
 pub struct Guard {
     facts: Arc<Facts>,
@@ -129,12 +131,14 @@ struct Facts {
     fencing_token: i64,
     key: Bytes,
     lease: i64,
+    item: Option<Bytes>,
     released: AtomicBool,
 }
 
 pub(crate) enum Held {
     Lock(LockGuard),
     Leadership(Leadership),
+    Item(Box<ClaimedItem>),
 }
 
 impl Held {
@@ -142,6 +146,7 @@ impl Held {
         match self {
             Held::Lock(guard) => guard,
             Held::Leadership(leadership) => leadership,
+            Held::Item(item) => item,
         }
     }
 }
@@ -155,6 +160,10 @@ impl Guard {
                 fencing_token: guard.fencing_token(),
                 key: guard.key().clone(),
                 lease: guard.lease(),
+                item: match &held {
+                    Held::Item(item) => Some(item.value().clone()),
+                    _ => None,
+                },
                 released: AtomicBool::new(false),
             }),
             held: Arc::new(ProcessLocal::new(held)),
@@ -243,9 +252,32 @@ impl Guard {
         Call::new(async move {
             match this.get()? {
                 Held::Leadership(leadership) => leadership.proclaim(value).await?,
-                Held::Lock(_) => return Err(Error::invalid("only a leader can proclaim a value")),
+                _ => return Err(Error::invalid("only a leader can proclaim a value")),
             }
             Ok(())
+        })
+    }
+
+    /// The value of the claimed queue item.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: this guard is not a claim.
+    pub fn item(&self) -> Result<Bytes> {
+        self.facts.item.clone().ok_or_else(no_claim)
+    }
+
+    /// Acknowledges the claimed item, which removes it from its queue and ends the claim.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: this guard is not a claim. Otherwise see [`ClaimedItem::ack`].
+    pub fn ack(&self) -> Call<()> {
+        let this = self.clone();
+        Call::new(async move {
+            let Held::Item(item) = this.get()? else {
+                return Err(no_claim());
+            };
+            this.facts.released.store(true, Ordering::Relaxed);
+            Ok(item.ack().await?)
         })
     }
 
@@ -263,6 +295,7 @@ impl Guard {
                 match held {
                     Held::Lock(guard) => guard.unlock().await?,
                     Held::Leadership(leadership) => leadership.resign().await?,
+                    Held::Item(item) => item.unlock().await?,
                 }
             }
             Ok(())
@@ -289,6 +322,10 @@ impl Guard {
         let lost = || Error::lock_lost(format!("the lock was lost: {}", Loss::Forked));
         self.held.get().ok_or_else(lost)
     }
+}
+
+fn no_claim() -> Error {
+    Error::invalid("this guard is not the claim of a queue item")
 }
 
 /// Releases a guard whose release was cancelled before it began.

@@ -1,15 +1,18 @@
 //! Reader-writer locks, semaphores, barriers and queues.
 
 use std::num::NonZeroU32;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
+use keystead_client::mutex::Mutex;
 
 use crate::call::Call;
 use crate::client::Client;
 use crate::error::{Error, Result};
-use crate::lock::{Guard, SessionChoice, held_if_free, not_free, with_session_choice};
+use crate::fork::ProcessLocal;
+use crate::lock::{Guard, Held, SessionChoice, held_if_free, not_free, with_session_choice};
 use crate::session::Session;
 
 /// A reader-writer lock by name.
@@ -200,25 +203,21 @@ impl Barrier {
             .call(|client| async move { client.barrier(name).release().await })
     }
 
-    /// Waits until the barrier is open. A limit of zero only checks.
+    /// Waits until the barrier is released. A limit of zero only checks.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: it was still closed after `limit`.
+    /// `DeadlineExceeded`: it was still held after `limit`. `Unavailable`: the cluster did not respond.
     pub fn wait(&self, limit: Option<Duration>) -> Call<()> {
         let this = self.clone();
-        if limit == Some(Duration::ZERO) {
-            return Call::new(async move {
-                match this.client.get()?.barrier(this.name).is_held().await? {
-                    true => Err(Error::deadline_exceeded("it is up")),
-                    false => Ok(()),
-                }
-            });
-        }
-        let call = self
-            .client
-            .call(|client| async move { client.barrier(this.name).wait().await });
-        call.within(limit, |limit| {
-            Error::deadline_exceeded(format!("the barrier was not released within {limit:?}"))
+        Call::new(async move {
+            let barrier = this.client.get()?.barrier(this.name);
+            match limit {
+                None => Ok(barrier.wait().await?),
+                Some(limit) if barrier.wait_within(limit).await? => Ok(()),
+                Some(limit) => Err(Error::deadline_exceeded(format!(
+                    "the barrier was not released within {limit:?}"
+                ))),
+            }
         })
     }
 }
@@ -236,21 +235,70 @@ impl Queue {
             .call(|client| async move { client.queue(name).enqueue(item).await })
     }
 
-    /// Takes the first item, and waits for one if the queue is empty. `limit` applies only to the waiting, so a timeout loses no item;
-    /// cancelling the call while it takes an item may lose that item. A limit of zero does not wait.
+    /// Removes the first unclaimed item, and waits for one if necessary. A limit of zero does not wait. A timeout or a
+    /// cancellation loses no item.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: the queue was empty for all of `limit`.
-    pub fn dequeue(&self, limit: Option<Duration>) -> Call<Bytes> {
+    /// `DeadlineExceeded`: the queue was empty after `limit`. `Unavailable`: the cluster did not respond.
+    pub fn dequeue(&self, limit: Option<Duration>) -> Call<Delivery> {
         let this = self.clone();
         Call::new(async move {
-            let queue = this.client.get()?.queue(this.name);
-            let Some(limit) = limit else {
-                return Ok(queue.dequeue().await?);
-            };
-            let item = queue.dequeue_within(limit).await?;
-            let late = || Error::deadline_exceeded(format!("no item within {limit:?}"));
-            item.ok_or_else(late)
+            let delivery = this.client.get()?.queue(this.name).delivery(limit).await?;
+            let delivery = delivery.ok_or_else(|| empty(limit))?;
+            Ok(Delivery {
+                item: delivery.value().clone(),
+                pending: Arc::new(ProcessLocal::new(Mutex::new(Some(delivery)))),
+            })
         })
+    }
+
+    /// Claims the first unclaimed item with `session`, or with the client's shared session of this `ttl`. The item
+    /// returns to the queue unless the guard [acknowledges](Guard::ack) it.
+    ///
+    /// # Errors
+    /// See [`Queue::dequeue`].
+    pub fn claim(
+        &self,
+        session: Option<Session>,
+        ttl: Option<Duration>,
+        limit: Option<Duration>,
+    ) -> Call<Guard> {
+        let (this, by) = (self.clone(), SessionChoice::new(session, ttl));
+        Call::new(async move {
+            let queue = with_session_choice!(this.client.get()?.queue(this.name), &by);
+            let item = match limit {
+                None => queue.claim().await?,
+                Some(within) => queue
+                    .claim_within(within)
+                    .await?
+                    .ok_or_else(|| empty(limit))?,
+            };
+            Ok(Guard::new(&this.client, Held::Item(Box::new(item))))
+        })
+    }
+}
+
+fn empty(limit: Option<Duration>) -> Error {
+    Error::deadline_exceeded(format!("no item within {:?}", limit.unwrap_or_default()))
+}
+
+/// A dequeued item. A cancellation can cross a call's result, so the binding accepts it only when the result can no longer be dropped.
+/// Dropping the last clone before that returns the item to its queue.
+#[derive(Clone)]
+pub struct Delivery {
+    item: Bytes,
+    pending: Arc<ProcessLocal<Mutex<Option<client::Delivery>>>>,
+}
+
+impl Delivery {
+    /// The item.
+    pub fn item(&self) -> &Bytes {
+        &self.item
+    }
+
+    /// Keeps the item for good, and returns it.
+    pub fn accept(&self) -> Bytes {
+        let pending = self.pending.get().and_then(|it| it.lock().take());
+        pending.map_or_else(|| self.item.clone(), client::Delivery::accept)
     }
 }

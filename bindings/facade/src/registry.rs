@@ -6,13 +6,38 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{CheckFailure, Endpoint, Loss, Pick, Register, RegistrationState, Resolve};
+use keystead_client::{
+    CheckFailure, Kind, Loss, Pick, RawEndpoint as Endpoint, RegistrationState, Resolve,
+};
 
 use crate::call::Call;
 use crate::check::Check;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
+
+/// What to register.
+pub struct Register {
+    /// The name of the service.
+    pub service: Bytes,
+    /// The endpoint, whose metadata is stored as it is written.
+    pub endpoint: Endpoint,
+    /// See [`client::Register::ttl`].
+    pub ttl: Duration,
+}
+
+impl Register {
+    /// Registers `endpoint` with the default TTL.
+    pub fn new(service: Bytes, endpoint: Endpoint) -> Register {
+        let client::Register { service, ttl, .. } =
+            client::Register::new(service, client::Endpoint::default());
+        Register {
+            service,
+            endpoint,
+            ttl,
+        }
+    }
+}
 
 /// A registered endpoint. Dropping the last clone removes it from the registry in the background.
 #[derive(Clone)]
@@ -36,11 +61,14 @@ impl Client {
 
     fn start_registration(&self, register: Register, check: Option<Check>) -> Call<Registration> {
         let this = self.clone();
-        self.call(|client| async move {
-            let registration = match check {
-                Some(Check(check)) => client.register_checked(register, check).await?,
-                None => client.register_with(register).await?,
-            };
+        self.call(move |client| async move {
+            let Register {
+                service,
+                endpoint,
+                ttl,
+            } = register;
+            let check = check.map(|Check(check)| check);
+            let registration = client.register_raw(service, endpoint, ttl, check).await?;
             Ok(Registration {
                 _client: this,
                 key: registration.key().clone(),
@@ -82,8 +110,16 @@ impl Registration {
     }
 
     /// Waits until the state differs from `seen`.
-    pub fn changed(&self, seen: RegistrationState) -> Call<RegistrationState> {
+    ///
+    /// # Errors
+    /// `DeadlineExceeded`: it did not change within `limit`. `Closed`: it cannot change again.
+    pub fn changed(
+        &self,
+        seen: RegistrationState,
+        limit: Option<Duration>,
+    ) -> Call<RegistrationState> {
         self.changed_as(seen, |state| state)
+            .within(limit, no_change)
     }
 
     /// Waits until what `view` makes of the state differs from `seen`, for a language whose type does not distinguish all states.
@@ -132,13 +168,21 @@ impl fmt::Debug for Registration {
 #[derive(Clone)]
 pub struct Resolver(Arc<ProcessLocal<client::Resolver>>);
 
+/// The state of a resolver, for a language that keeps a copy of it.
+pub struct ResolverUpdate {
+    /// See [`Resolver::endpoints`].
+    pub endpoints: Arc<[Endpoint]>,
+    /// See [`Resolver::error`].
+    pub error: Option<Error>,
+}
+
 impl Resolver {
     /// All healthy endpoints, in the order of their keys.
     ///
     /// # Errors
     /// See [`client::Resolver::endpoints`].
     pub fn endpoints(&self) -> Result<Arc<[Endpoint]>> {
-        Ok(self.get()?.endpoints()?)
+        Ok(self.get()?.raw_endpoints()?)
     }
 
     /// Picks one endpoint. `None` if none is registered.
@@ -146,7 +190,7 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn pick(&self, pick: Pick) -> Result<Option<Endpoint>> {
-        Ok(self.get()?.pick(pick)?)
+        Ok(self.get()?.raw_pick(pick)?)
     }
 
     /// Makes `pick` avoid `address` for a while. Does nothing for an unknown address, on a closed resolver and in a forked child.
@@ -156,10 +200,47 @@ impl Resolver {
         }
     }
 
+    /// Why the endpoints may be stale. `None` while they are current. Sends no request.
+    pub fn error(&self) -> Option<Error> {
+        self.get()
+            .map_or_else(Some, |it| it.error().map(Error::from))
+    }
+
     /// Waits until the endpoints differ from `seen`.
-    pub fn changed(&self, seen: Vec<Endpoint>) -> Call<Arc<[Endpoint]>> {
+    ///
+    /// # Errors
+    /// `DeadlineExceeded`: they did not change within `limit`. If the resolver is stale then, the cause of that instead.
+    pub fn changed(&self, seen: Vec<Endpoint>, limit: Option<Duration>) -> Call<Arc<[Endpoint]>> {
+        let (this, late) = (self.clone(), self.clone());
+        let call = Call::new(async move { Ok(this.get()?.raw_changed(&seen).await?) });
+        call.within(limit, move |limit| match late.error() {
+            None => no_change(limit),
+            Some(error) if error.kind == Kind::DeadlineExceeded => Error {
+                kind: Kind::Unavailable,
+                ..error
+            },
+            Some(error) => error,
+        })
+    }
+
+    /// Waits until the endpoints differ from `seen`, or the message of [`Resolver::error`] from `seen_error`. It fails
+    /// when the resolver has ended.
+    pub fn update(&self, seen: Vec<Endpoint>, seen_error: Option<String>) -> Call<ResolverUpdate> {
         let this = self.clone();
-        Call::new(async move { Ok(this.get()?.changed(&seen).await?) })
+        Call::new(async move {
+            let resolver = this.get()?;
+            let error = resolver.error();
+            if error.as_ref().map(|it| &it.message) == seen_error.as_ref() {
+                tokio::select! {
+                    changed = resolver.raw_changed(&seen) => drop(changed?),
+                    changed = resolver.cache().error_changed(error.as_ref()) => drop(changed?),
+                }
+            }
+            // The error first: endpoints that are read later are at least as current as it says.
+            let error = this.error();
+            let endpoints = this.endpoints()?;
+            Ok(ResolverUpdate { endpoints, error })
+        })
     }
 
     /// Waits until the resolver knows every registration that finished before this call.
@@ -184,4 +265,8 @@ impl fmt::Debug for Resolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Resolver")
     }
+}
+
+fn no_change(limit: Duration) -> Error {
+    Error::deadline_exceeded(format!("no change within {limit:?}"))
 }

@@ -94,6 +94,12 @@ impl StmRun {
         Ok(())
     }
 
+    /// Whether a compaction has made a read fail. The function must then run again, whatever it did: call
+    /// [`StmRun::commit`], which returns false.
+    pub fn is_outdated(&self) -> bool {
+        self.run().is_ok_and(|run| run.is_outdated())
+    }
+
     /// Commits the writes if nothing that the run read has changed, and ends the run. If the result is false, begin another run.
     ///
     /// # Errors

@@ -28,6 +28,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     let cache: Cache = args.object()?;
     Ok(Some(match method {
         "Cache.lag" => Method::now(cache.lag()?),
+        "Cache.error" => Method::now(cache.error()),
         "Cache.subscribe" => Method::now(cache.subscribe()?),
         "Cache.close" => {
             cache.close();

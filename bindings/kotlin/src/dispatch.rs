@@ -6,8 +6,8 @@ use crate::arguments::Arguments;
 use crate::method::{Method, Submit, caught};
 use crate::reply::Reply;
 use crate::{
-    cache, check, client, election, forwarded, guard, job, kv, objects, registry, server, session,
-    stm, threads, txn, update, watch,
+    cache, check, client, election, forwarded, guard, job, kv, objects, queue, registry, server,
+    session, stm, threads, txn, update, watch,
 };
 
 /// Prepares the call that a request names. A wrong request is a call that fails.
@@ -50,6 +50,7 @@ fn find(name: &str, request: &mut Arguments<'_>) -> Result<Method> {
         "Session" => session::method(name, request)?,
         "Guard" => guard::method(name, request)?,
         "Job" | "JobRun" => job::method(name, request)?,
+        "Queue" => queue::method(name, request)?,
         "Election" => election::method(name, request)?,
         "Registry" | "Registration" => registry::method(name, request)?,
         "Resolver" => registry::resolver_method(name, request)?,

@@ -50,6 +50,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "JobRun.lost" => args.object::<JobRun>()?.lost(args.limit()?).into(),
         "Client.jobs" => args.object::<Client>()?.jobs(args.bytes()?).into(),
         "Queue.dequeue" => named::queue(args)?.dequeue(args.limit()?).into(),
+        "Guard.ack" => args.object::<Guard>()?.ack().into(),
         "Queue.enqueue" => named::queue(args)?.enqueue(args.bytes()?).into(),
         "Barrier.hold" => named::barrier(args)?.hold().into(),
         "Barrier.release" => named::barrier(args)?.release().into(),

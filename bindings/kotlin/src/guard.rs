@@ -21,6 +21,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     let guard: Guard = args.object()?;
     Ok(Some(match method {
         "Guard.state" => Method::now(guard.state()),
+        "Guard.item" => Method::now(guard.item()?),
         "Guard.check" => {
             guard.check()?;
             Method::done()

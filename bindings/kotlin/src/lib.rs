@@ -27,6 +27,7 @@ mod kv;
 mod method;
 mod named;
 mod objects;
+mod queue;
 mod records;
 mod registry;
 mod reply;

@@ -40,7 +40,7 @@ pub(crate) fn queue(args: &mut Arguments<'_>) -> Result<Queue> {
 /// A session, or the TTL of the client's shared session.
 type Owner = (Option<Session>, Option<Duration>);
 
-fn owned(args: &mut Arguments<'_>) -> Result<(Client, Bytes, Owner)> {
+pub(crate) fn owned(args: &mut Arguments<'_>) -> Result<(Client, Bytes, Owner)> {
     let (client, name) = (args.object()?, args.name()?);
     let session = args.optional(Arguments::object)?;
     let owner = arguments::owner(session, args.optional(Arguments::ttl)?)?;

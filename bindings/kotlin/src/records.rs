@@ -41,7 +41,6 @@ answers! {
     JobResult { exit_code, took, output }
     JobStatus { name, process, every, cron, skipped, state }
     CheckFailure { reason, since }
-    RegistryEntry { endpoint, failure, process }
     Service { name, healthy, failing }
     Lag { revision, staleness, buffered_bytes, connected }
     CacheView { revision, kvs }
@@ -255,7 +254,15 @@ impl Answer for RegistrationState {
 impl Answer for Endpoint {
     fn write(&self, reply: &mut Reply<'_>) {
         self.address.write(reply);
-        self.metadata.to_string().write(reply);
+        self.metadata.write(reply);
+    }
+}
+
+impl Answer for RegistryEntry {
+    fn write(&self, reply: &mut Reply<'_>) {
+        self.raw_endpoint().write(reply);
+        self.failure.write(reply);
+        self.process.write(reply);
     }
 }
 

@@ -1,7 +1,8 @@
 //! Service discovery. Metadata crosses as JSON text.
 
 use keystead_facade::{
-    Client, Endpoint, Error, Register, Registration, RegistrationState, Resolver, Result, arguments,
+    Client, Endpoint, Error, Register, Registration, RegistrationState, Resolver, ResolverUpdate,
+    Result, arguments,
 };
 
 use crate::arguments::Arguments;
@@ -13,6 +14,17 @@ impl Answer for Registration {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         reply.bytes(self.key());
+    }
+}
+
+impl Answer for ResolverUpdate {
+    fn write(&self, reply: &mut Reply<'_>) {
+        self.endpoints.write(reply);
+        self.error.write(reply);
+        self.error
+            .as_ref()
+            .map(|it| it.message.clone())
+            .write(reply);
     }
 }
 
@@ -42,14 +54,14 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             Ok(Some(Method::now(tagged)))
         }
         "Registry.tags" => {
-            let tags: Vec<_> = endpoint(args)?.tags().map(str::to_owned).collect();
+            let tags: Vec<_> = endpoint(args)?.parse()?.tags().map(str::to_owned).collect();
             Ok(Some(Method::now(tags)))
         }
         "Registration.state" => Ok(Some(Method::now(args.object::<Registration>()?.state()))),
         "Registration.failure" => Ok(Some(Method::now(args.object::<Registration>()?.failure()))),
         "Registration.changed" => {
             let registration: Registration = args.object()?;
-            Ok(Some(registration.changed(seen(args)?).into()))
+            Ok(Some(registration.changed(seen(args)?, None).into()))
         }
         _ => Ok(None),
     }
@@ -64,7 +76,10 @@ pub(crate) fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<
             resolver.report_failure(args.word()?);
             Method::done()
         }
-        "Resolver.changed" => resolver.changed(args.list(endpoint)?).into(),
+        "Resolver.update" => {
+            let (seen, error) = (args.list(endpoint)?, args.optional(Arguments::text)?);
+            resolver.update(seen, error).into()
+        }
         "Resolver.close" => {
             resolver.close();
             Method::done()

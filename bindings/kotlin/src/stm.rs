@@ -18,6 +18,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             run.put(Put { lease, ..put })?;
             Method::done()
         }
+        "StmRun.isOutdated" => Method::now(run.is_outdated()),
         "StmRun.delete" => {
             run.delete(args.one_key()?)?;
             Method::done()

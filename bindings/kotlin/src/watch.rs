@@ -45,6 +45,10 @@ fn on_gap(args: &mut Arguments<'_>) -> Result<OnGap> {
         "diff" => OnGap::Diff {
             most_keys: u32::try_from(most_keys).unwrap_or(u32::MAX),
         },
-        other => return Err(Error::invalid(format!("{other:?} is not a value of on_gap"))),
+        other => {
+            return Err(Error::invalid(format!(
+                "{other:?} is not a value of on_gap"
+            )));
+        }
     })
 }

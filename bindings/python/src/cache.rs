@@ -3,6 +3,7 @@
 use keystead_facade as facade;
 use keystead_facade::{CacheNotice, CacheOptions, CacheView};
 use pyo3::IntoPyObjectExt;
+use pyo3::exceptions::PyBaseException;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 
@@ -69,6 +70,10 @@ impl Cache {
         Ok(lag(now))
     }
 
+    fn error(&self, py: Python<'_>) -> Option<Py<PyBaseException>> {
+        Some(to_exception(py, self.0.error()?).into_value(py))
+    }
+
     fn close(&self) {
         self.0.close();
     }
@@ -95,14 +100,17 @@ fn view(py: Python<'_>, view: CacheView) -> PyResult<View> {
     Ok((view.revision, kvs(py, view.kvs)?))
 }
 
-/// A notice as a tuple: the kind, the revision, and keys or changes.
+/// The fields of a `CacheNotice`: the kind, the revision, the keys and the changes.
 fn cache_notice(py: Python<'_>, notice: CacheNotice) -> PyResult<Py<PyAny>> {
+    let none = PyList::empty(py);
     match notice {
-        CacheNotice::State(state) => ("state", state.revision, kvs(py, state.kvs)?).into_py_any(py),
+        CacheNotice::State(state) => {
+            ("state", state.revision, kvs(py, state.kvs)?, none).into_py_any(py)
+        }
         CacheNotice::Changes {
             revision,
             events: changes,
-        } => ("changes", revision, events(py, changes)?).into_py_any(py),
+        } => ("changes", revision, none, events(py, changes)?).into_py_any(py),
         other => Err(unknown(&other)),
     }
 }

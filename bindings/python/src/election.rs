@@ -16,6 +16,13 @@ impl Election {
     }
 }
 
+#[pymethods]
+impl LeaderObserver {
+    fn close(&self) {
+        self.0.close();
+    }
+}
+
 answers! {
     facade::LeaderEvent => |py, it| leader(py, it)?;
 }

@@ -368,6 +368,10 @@ impl Guard {
     fn proclaim(&self, value: Data) -> Call {
         self.0.proclaim(value.0).into()
     }
+
+    fn ack(&self) -> Call {
+        self.0.ack().into()
+    }
 }
 
 #[pymethods]

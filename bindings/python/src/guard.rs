@@ -38,6 +38,12 @@ impl Guard {
         self.0.is_released()
     }
 
+    #[getter]
+    fn item<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
+        let item = self.0.item().map_err(|error| to_exception(py, error))?;
+        Ok(PyBytes::new(py, &item))
+    }
+
     fn check(&self, py: Python<'_>) -> PyResult<()> {
         self.0.check().map_err(|error| to_exception(py, error))
     }

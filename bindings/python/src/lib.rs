@@ -121,6 +121,12 @@ mod _native {
         super::exit::prepare();
     }
 
+    /// The single changes of a watch's notice, or the notice itself if it is a `Reset` that stands for missing changes.
+    #[pyfunction]
+    fn changes(notice: &Bound<'_, PyAny>) -> PyResult<Py<pyo3::types::PyList>> {
+        super::notices::changes(notice)
+    }
+
     /// Converts any accepted form of a duration to seconds.
     #[pyfunction]
     fn seconds(length: super::args::Length) -> f64 {

@@ -6,7 +6,8 @@ use keystead_facade::{self as facade, arguments};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::args::{self, Data, Permits, Ttl, refused};
+use crate::args::{self, Data, Length, Permits, Ttl, length, refused};
+use crate::call::Call;
 use crate::objects::{Barrier, Client, Election, Lock, Queue, RwLock, Semaphore, Session};
 
 type GivenSession<'py> = Option<PyRef<'py, Session>>;
@@ -55,6 +56,19 @@ impl Client {
 
     fn queue(&self, name: Data) -> PyResult<Queue> {
         Ok(Queue(self.0.queue(args::name(name)?)))
+    }
+}
+
+#[pymethods]
+impl Queue {
+    fn claim(
+        &self,
+        session: GivenSession,
+        ttl: Option<Ttl>,
+        timeout: Option<Length>,
+    ) -> PyResult<Call> {
+        let (session, ttl) = owner(session, ttl)?;
+        Ok(self.0.claim(session, ttl, length(timeout)).into())
     }
 }
 

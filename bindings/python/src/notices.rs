@@ -223,6 +223,28 @@ fn notice(py: Python<'_>, notice: Notice) -> PyResult<Py<PyAny>> {
     })
 }
 
+/// The single changes of a notice. A `Reset` that stands for missing changes is returned itself.
+pub(crate) fn changes(notice: &Bound<'_, PyAny>) -> PyResult<Py<PyList>> {
+    let py = notice.py();
+    if let Ok(changes) = notice.cast::<Events>() {
+        return Ok(changes.get().events.clone_ref(py));
+    }
+    if let Ok(diff) = notice.cast::<Diff>() {
+        return Ok(diff.get().events.clone_ref(py));
+    }
+    let changes = PyList::empty(py);
+    match notice.cast::<Reset>().map(Bound::get) {
+        Ok(reset) if reset.cause == "begun" => {
+            for kv in reset.kvs.bind(py) {
+                changes.append(leaf(py, Event::of_state(kv.cast::<KeyValue>()?.get()))?)?;
+            }
+        }
+        Ok(_) => changes.append(notice)?,
+        Err(_) => {}
+    }
+    Ok(changes.unbind())
+}
+
 /// The error for a kind of notice that the client has and this binding lacks.
 pub(crate) fn unknown(notice: &impl Debug) -> PyErr {
     PyNotImplementedError::new_err(format!("an unknown notice: {notice:?}"))

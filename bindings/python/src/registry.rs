@@ -8,12 +8,12 @@ use keystead_facade::{
     CheckFailure, Endpoint, Loss, Register, RegistrationState, RegistryEntry, Service, arguments,
 };
 use pyo3::IntoPyObjectExt;
-use pyo3::exceptions::PyValueError;
+use pyo3::exceptions::{PyBaseException, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::{answers, list, timestamp};
-use crate::args::{Data, Length, Ttl, name, refused, variant};
+use crate::args::{Data, Length, Ttl, length, name, refused, variant};
 use crate::call::Call;
 use crate::errors::to_exception;
 use crate::job::process;
@@ -79,8 +79,8 @@ impl Registration {
         self.0.failure().as_ref().map(failure)
     }
 
-    fn changed(&self, seen: SeenState) -> PyResult<Call> {
-        Ok(self.0.changed(seen_state(seen)?).into())
+    fn changed(&self, seen: SeenState, timeout: Option<Length>) -> PyResult<Call> {
+        Ok(self.0.changed(seen_state(seen)?, length(timeout)).into())
     }
 }
 
@@ -103,16 +103,20 @@ impl Resolver {
     fn pick(&self, py: Python<'_>, how: &str) -> PyResult<Option<(String, String)>> {
         let how = variant(how)?;
         let found = self.0.pick(how).map_err(|error| to_exception(py, error))?;
-        Ok(found.map(|endpoint| (endpoint.address, endpoint.metadata.to_string())))
+        Ok(found.map(|endpoint| (endpoint.address, endpoint.metadata)))
     }
 
     fn report_failure(&self, address: &str) {
         self.0.report_failure(address);
     }
 
-    fn changed(&self, seen: Found) -> PyResult<Call> {
+    fn error(&self, py: Python<'_>) -> Option<Py<PyBaseException>> {
+        Some(to_exception(py, self.0.error()?).into_value(py))
+    }
+
+    fn changed(&self, seen: Found, timeout: Option<Length>) -> PyResult<Call> {
         let seen: PyResult<Vec<Endpoint>> = seen.into_iter().map(endpoint).collect();
-        Ok(self.0.changed(seen?).into())
+        Ok(self.0.changed(seen?, length(timeout)).into())
     }
 
     fn close(&self) {
@@ -122,7 +126,7 @@ impl Resolver {
 
 fn endpoints(found: &[Endpoint]) -> Found {
     let each = found.iter();
-    each.map(|it| (it.address.clone(), it.metadata.to_string()))
+    each.map(|it| (it.address.clone(), it.metadata.clone()))
         .collect()
 }
 
@@ -172,7 +176,8 @@ fn failure(failure: &CheckFailure) -> (String, f64) {
 fn services(py: Python<'_>, services: &[Service]) -> PyResult<Py<PyAny>> {
     let entries = |entries: &[RegistryEntry]| {
         let each = entries.iter().map(|entry| {
-            let endpoint = (&entry.endpoint.address, entry.endpoint.metadata.to_string());
+            let Endpoint { address, metadata } = entry.raw_endpoint();
+            let endpoint = (address, metadata);
             let failure = entry.failure.as_ref().map(failure);
             (endpoint, failure, entry.process.as_ref().map(process)).into_py_any(py)
         });

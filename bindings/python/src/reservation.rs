@@ -1,4 +1,4 @@
-//! The result of a call that reads a stream. Python takes the notices after its last `await`, where no cancellation can come.
+//! The result of a call that reads a stream or a queue. Python takes the notices after its last `await`, where no cancellation can come.
 
 use keystead_facade as facade;
 use keystead_facade::mutex::Mutex;
@@ -33,6 +33,23 @@ impl<T: Answer> Reserved for facade::Reservation<T> {
 }
 
 impl<T: Answer> Answer for facade::Reservation<T> {
+    fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        let reservation = Reservation(Mutex::new(Some(Box::new(self))));
+        Ok(Py::new(py, reservation)?.into_any())
+    }
+}
+
+impl Reserved for facade::Delivery {
+    fn first(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.accept().to_python(py)
+    }
+
+    fn batch(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        list(py, vec![self.first(py)?])
+    }
+}
+
+impl Answer for facade::Delivery {
     fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         let reservation = Reservation(Mutex::new(Some(Box::new(self))));
         Ok(Py::new(py, reservation)?.into_any())

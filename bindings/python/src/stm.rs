@@ -26,6 +26,10 @@ impl StmRun {
         self.0.put(put).map_err(|error| to_exception(py, error))
     }
 
+    fn is_outdated(&self) -> bool {
+        self.0.is_outdated()
+    }
+
     fn delete(&self, py: Python<'_>, key: Data) -> PyResult<()> {
         let done = self.0.delete(one_key(key)?);
         done.map_err(|error| to_exception(py, error))

@@ -10,7 +10,7 @@ from servers import REPOSITORY
 import keystead
 
 API = tomllib.loads((REPOSITORY / "bindings/api.toml").read_text())
-NOUNS = {noun: methods for noun, methods in API.items() if noun != "scenarios"}
+NOUNS = {noun: methods for noun, methods in API.items() if noun not in ("scenarios", "lifetimes")}
 
 
 def here(methods, face):
@@ -32,6 +32,14 @@ def test_each_class_has_the_methods_of_the_table(noun):
         assert inspect.getdoc(kind)
         for name in public(kind) - {"keys", "values", "items"}:
             assert inspect.getdoc(getattr(kind, name)), f"{kind.__name__}.{name} has no docstring"
+
+
+@pytest.mark.parametrize("noun", API["lifetimes"])
+def test_a_long_lived_object_is_a_context_manager_and_its_waits_take_a_timeout(noun):
+    for kind, end in [(getattr(keystead, noun), "__exit__"), (getattr(keystead, f"Async{noun}"), "__aexit__")]:
+        assert hasattr(kind, end)
+        for name in API["lifetimes"][noun]["waits"]:
+            assert "timeout" in inspect.signature(getattr(kind, name)).parameters, f"{kind.__name__}.{name}"
 
 
 def test_the_table_lists_every_class():

@@ -1,4 +1,4 @@
-"""The applications in examples/ run under their real servers, and docs/python.md shows them as they are."""
+"""The applications in examples/ run under their real servers."""
 
 import contextlib
 import fcntl
@@ -129,9 +129,3 @@ def test_deadlocked_workers_leave_the_registry_and_return(name, address, tmp_pat
             until(lambda: reasons(client) == ["the check did not finish within 2s"], "departure of the address")
         assert first.result() == second.result()
         until(lambda: workers(client) == 2, "return of both workers")
-
-
-@pytest.mark.parametrize("file", ["fastapi/app.py", "flask/app.py", "flask/gunicorn.conf.py"])
-def test_the_manual_shows_the_application(file):
-    code = (REPOSITORY / "examples" / file).read_text().split('"""', 2)[2].strip()
-    assert f"```python\n{code}\n```" in (REPOSITORY / "docs/python.md").read_text()

@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, transaction
-from django.test import override_settings
+from django.test import TestCase, override_settings
 from servers import until
 
 from keystead.django import client, transaction_lock
@@ -79,6 +79,17 @@ def test_a_loss_does_not_make_a_committed_transaction_look_failed(caplog):
     with transaction.atomic():
         client().delete(transaction_lock("x").key)
     assert "was lost or not released" in caplog.text
+
+
+def test_captured_hooks_run_once_and_release_their_lock():
+    ran = []
+    with transaction.atomic():
+        for name in "aba":
+            with TestCase.captureOnCommitCallbacks(execute=True), transaction.atomic():
+                transaction.on_commit(lambda name=name: ran.append((name, is_locked(name))))
+                assert transaction_lock(name).held
+        assert ran == [("a", False), ("b", False), ("a", False)]
+        transaction.set_rollback(True)
 
 
 def test_a_lock_needs_a_transaction():

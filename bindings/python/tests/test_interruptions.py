@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import signal
 import sys
+import threading
 
 import pytest
 from servers import until
@@ -139,6 +140,39 @@ def test_an_interrupted_task_keeps_nothing(other, use):
     with asyncio.Runner() as runner:
         runner.run(other.aio.get("k"))
         search(other, lambda strike: runner.run(asyncio.wait_for(attempt(strike), 60)))
+
+
+@pytest.mark.parametrize("kind", ["watch", "events", "subscription", "observer", "queue"])
+def test_an_interrupted_read_loses_nothing(other, kind):
+    watch, queue, observer = other.watch("e/1"), other.queue("q"), other.election("e").observe()
+    subscription = other.cache("e/1").subscribe()
+    subscription.next(), observer.next()
+
+    def next_event():
+        for event in watch.events():
+            return event
+        return None
+
+    read, value = {
+        "watch": (lambda: watch.next(), lambda it: it.events[0].value),
+        "events": (next_event, lambda it: it.value),
+        "subscription": (lambda: subscription.next(), lambda it: it.events[0].value),
+        "observer": (lambda: observer.next(), lambda it: it.value),
+        "queue": (lambda: queue.dequeue(), lambda it: it),
+    }[kind]
+    strike, before = Strike(), -1
+    while len(strike.struck) > before:
+        before, got = len(strike.struck), None
+        queue.enqueue(str(before)) if kind == "queue" else other.put("e/1", str(before))
+        with strike:
+            got = read()
+        # The traceback may keep a reservation. If the value was lost, the timer ends the wait.
+        strike.error, timer = None, threading.Timer(30, other.close)
+        timer.start()
+        got = got or read()
+        timer.cancel()
+        assert value(got) == str(before).encode()
+    assert before > 3
 
 
 def test_two_signals_at_the_end_of_a_block_do_not_prevent_its_release(other):

@@ -387,6 +387,37 @@ def test_an_item_goes_to_one_taker(face, client, other):
     assert face.do(queue.dequeue(timeout=0)) == b"3"
 
 
+def test_a_claimed_item_returns_unless_it_is_acknowledged(face, client, other):
+    other.queue("q").enqueue("1")
+    with face.entered(client.queue("q").claim()) as item:
+        assert item.value == b"1" and item.held
+        with pytest.raises(keystead.DeadlineExceeded):
+            other.queue("q").claim(timeout=0)
+    with face.entered(client.queue("q").claim(timeout=0, ttl=60)) as again:
+        face.do(again.ack())
+    with pytest.raises(keystead.LockLost):
+        face.do(item.ack())
+    assert other.range(prefix="").count == 0
+
+
+def test_a_nested_read_behind_a_writer_raises_deadlock(other):
+    def is_queued():
+        return other.range(prefix="x/write/").count
+
+    async def read():
+        async with other.aio.rwlock("x").read():
+            async with other.aio.rwlock("x").read():
+                writer = asyncio.ensure_future(other.aio.rwlock("x").write())
+            await asyncio.to_thread(until, is_queued, "the writer")
+            with pytest.raises(keystead.Deadlock, match="behind a queued writer"):
+                await other.aio.rwlock("x").read()
+            with pytest.raises(keystead.Deadlock, match="behind a queued writer"):
+                other.rwlock("x").read()
+        await (await writer).unlock()
+
+    asyncio.run(read())
+
+
 def test_a_lock_is_acquired_and_released(face, client, other):
     lock = client.lock("x")
     assert face.do(lock.acquire()) is True

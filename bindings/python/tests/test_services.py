@@ -1,6 +1,7 @@
 """Service discovery, caches, and administration."""
 
 import hashlib
+import threading
 
 import pytest
 
@@ -189,3 +190,43 @@ def test_users_do_what_their_roles_permit(face, own_member):
 def lazily(face):
     """The option for a lazy client. The asyncio client is always lazy and has no such option."""
     return {"lazy": True} if face.name == "sync" else {}
+
+
+def test_closing_an_object_ends_its_waits(face, client, other):
+    resolver, cache = face.do(client.resolve("svc")), face.do(client.cache(prefix="cfg/"))
+    assert resolver.error is None and cache.error is None
+    with face.entered(client.register("own", "10.0.0.1:80")) as registration, pytest.raises(keystead.DeadlineExceeded):
+        face.do(registration.changed(registration.state, timeout=0.01))
+    with pytest.raises(keystead.DeadlineExceeded):
+        face.do(resolver.changed([], timeout=0.01))
+    with face.entered(client.election("e").observe()) as observer:
+        assert face.do(observer.next()).kind == "no_leader"
+        threading.Timer(0.05, observer.close).start()
+        assert face.all(observer) == []
+    threading.Timer(0.05, resolver.close).start()
+    with pytest.raises(keystead.Closed):
+        face.do(resolver.changed([]))
+    cache.close()
+    assert isinstance(resolver.error, keystead.Closed) and isinstance(cache.error, keystead.Closed)
+
+
+def test_mistaken_metadata_is_named(other):
+    for wrong, error in [({1, 2}, TypeError), (float("nan"), ValueError)]:
+        with pytest.raises(error, match="metadata"):
+            other.register("svc", "10.0.0.1:80", metadata=wrong)
+    with pytest.warns(RuntimeWarning, match="JSON text"):
+        other.register("svc", "10.0.0.1:80", metadata='{"zone": "a"}').withdraw()
+
+
+def test_a_transaction_runs_again_after_a_compaction(face, client, other):
+    runs = []
+
+    def work(stm):
+        runs.append((yield stm.get("a")))
+        if len(runs) == 1:
+            other.put("c", "")
+            other.compact(other.put("c", "").header.revision)
+        stm.put("b", (yield stm.get("b")) or "written")
+
+    face.do(client.stm(face.function(work)))
+    assert len(runs) == 2 and other.get("b").value == b"written"

@@ -68,6 +68,12 @@ public:
         ks_subscription_cancel(handle_);
         cancelled_.set();
     }
+
+private:
+    friend class Cache;
+
+    /// The cache, if it was a temporary.
+    detail::Pointer<ks_cache> cache_;
 };
 
 template <class Face>
@@ -88,6 +94,10 @@ public:
     /// How far the cache is behind the server. Sends no request.
     Lag lag() const { return detail::record<detail::lag>(detail::checked(ks_cache_lag, handle_)); }
 
+    /// Why the keys may be stale, such as an outage or a missing permission. Nothing while they are current. The cache
+    /// retries by itself. Sends no request.
+    std::optional<Error> error() const { return detail::error_of(ks_cache_check, handle_); }
+
     /// Waits until the cache has every write that completed before this call. Returns its revision.
     Returns<Face, std::int64_t> sync() const { return Face::run(ks_cache_sync(handle_), detail::number<std::int64_t>); }
 
@@ -106,6 +116,16 @@ public:
 class Cache : public detail::Owner<BasicCache> {
 public:
     using Owner::Owner;
+
+    /// All keys first, and then every change, for as long as this cache exists.
+    CacheSubscription subscribe() const& { return Owner::subscribe(); }
+
+    /// The subscription to a temporary cache keeps that cache.
+    CacheSubscription subscribe() && {
+        CacheSubscription subscription = Owner::subscribe();
+        subscription.cache_.reset(std::exchange(handle_, nullptr));
+        return subscription;
+    }
 };
 
 }  // namespace keystead

@@ -240,7 +240,7 @@ public:
 
     BasicRwLock<Face> rwlock(std::string_view name) const { return {handle_, name}; }
 
-    /// A semaphore by name. All its users must give the same number of permits.
+    /// A semaphore by name. If its users disagree on the number of permits, the smallest number in use applies.
     BasicSemaphore<Face> semaphore(std::string_view name, std::int64_t permits) const {
         return {handle_, name, permits};
     }
@@ -319,8 +319,8 @@ public:
 
 /// A client of one cluster. Every thread may use it.
 ///
-/// What it returns, such as a `Lock`, continues to work after its destruction; what only has a name, such as an
-/// `election`, does not.
+/// What it returns, such as a `Lock` or an `election`, continues to work after its destruction. `async`, `auth`,
+/// `cluster` and `maintenance` return views, whose calls fail then.
 class Client : public detail::Owner<BasicClient> {
 public:
     using Owner::Owner;
@@ -390,12 +390,17 @@ public:
         const detail::Pointer<ks_stm> stm(detail::checked(ks_stm_new, handle_, static_cast<int>(isolation)));
         while (true) {
             Stm run = Blocking::run(ks_stm_begin(stm.get()), detail::object<Stm>);
-            if constexpr (std::is_void_v<std::invoke_result_t<Work&, Stm&>>) {
-                work(run);
-                if (run.commit()) return;
-            } else {
-                auto result = work(run);
-                if (run.commit()) return result;
+            try {
+                if constexpr (std::is_void_v<std::invoke_result_t<Work&, Stm&>>) {
+                    work(run);
+                    if (run.commit()) return;
+                } else {
+                    auto result = work(run);
+                    if (run.commit()) return result;
+                }
+            } catch (const std::exception&) {
+                // After a compaction has made a read fail, the commit fails too, and counts the attempt.
+                if (!run.is_outdated() || run.commit()) throw;
             }
         }
     }

@@ -1,33 +1,9 @@
 // Elections: one of several candidates leads, and publishes a value.
 #pragma once
 
-#include <keystead/lock.hpp>
+#include <keystead/candidate.hpp>
 
 namespace keystead {
-
-template <class Face>
-class BasicLeadership : public BasicLock<Face> {
-public:
-    using BasicLock<Face>::BasicLock;
-
-    /// A number that is higher for each later leader: the fencing token.
-    std::int64_t term() const { return this->fencing_token(); }
-
-    /// Changes the value that observers of the election see.
-    Returns<Face, void> proclaim(std::string_view value) const {
-        return Face::run(ks_proclaim(this->handle_, detail::bytes(value)), detail::nothing);
-    }
-
-    /// Ends the leadership and waits for that.
-    Returns<Face, void> resign() const { return this->unlock(); }
-};
-
-/// The lead of an election, with the guarantees of a `Lock`. Its destructor resigns, and waits for that for a
-/// second at most.
-class [[nodiscard]] Leadership : public detail::Owner<BasicLeadership, ks_unlock> {
-public:
-    using Owner::Owner;
-};
 
 enum class LeaderEventKind {
     /// `kv` leads, or has a new value.
@@ -62,6 +38,9 @@ public:
     Returns<Face, LeaderEvent> next() const {
         return Face::run(ks_observe_next(handle_), detail::record<detail::leader_event>);
     }
+
+    /// Closes the observer. Waiting and later calls fail with `ErrorKind::Closed`.
+    void close() const { ks_observer_close(handle_); }
 };
 
 /// Reports the leader.
@@ -83,6 +62,21 @@ public:
         return Face::run(call, detail::object<Leadership>);
     }
 
+    /// Campaigns on a thread of its own, and calls `work` there whenever this candidate is elected. Returns at once.
+    ///
+    /// `work` must return soon after its `StopSignal` is set. When it returns or throws, the candidate resigns and
+    /// campaigns again a second later. It also outlasts outages and missing permissions. It ends if the client is
+    /// closed, an argument is invalid, or the session in `options` is lost. Each failure goes to `on_error`, by default
+    /// to stderr.
+    Candidate lead(std::string_view value, LeaderWork work, const LockOptions& options = {},
+                   CandidateErrorHandler on_error = detail::print_candidate_error) const {
+        auto campaign = [client = client_, name = name_, own = std::string(value), raw = options.raw()] {
+            return Async::run(ks_campaign(client, detail::bytes(name), detail::bytes(own), &raw),
+                              detail::object<Leadership>);
+        };
+        return Candidate({std::move(campaign), std::move(work), std::move(on_error), options.session != nullptr});
+    }
+
     /// Reads who leads: the leader's key with its value.
     Returns<Face, std::optional<KeyValue>> leader() const {
         return Face::run(ks_leader(client_, detail::bytes(name_)), detail::optional_record<detail::key_value>);
@@ -94,7 +88,7 @@ public:
     }
 
 private:
-    ks_client* client_;
+    detail::SharedClient client_;
     std::string name_;
 };
 

@@ -138,7 +138,7 @@ public:
     }
 
 private:
-    ks_client* client_;
+    detail::SharedClient client_;
     std::string name_;
 };
 
@@ -162,7 +162,7 @@ public:
     }
 
 private:
-    ks_client* client_;
+    detail::SharedClient client_;
     std::string name_;
     std::int64_t permits_;
 };

@@ -89,6 +89,27 @@ protected:
     Raw* handle_;
 };
 
+/// A client's handle that stays valid after that client's destruction, for objects such as an election.
+class SharedClient {
+public:
+    /// If `client` is not valid, neither is this, and calls report that.
+    explicit SharedClient(ks_client* client) : original_(client), own_(ks_namespace(client, bytes(""), nullptr), Free()) {}
+
+    operator ks_client*() const noexcept { return own_ ? own_.get() : original_; }
+
+private:
+    ks_client* original_;
+    std::shared_ptr<ks_client> own_;
+};
+
+/// The error that a function such as `ks_resolver_check` reports.
+template <class Raw>
+std::optional<Error> error_of(bool (*check)(Raw*, ks_error**), Raw* handle) {
+    ks_error* error = nullptr;
+    if (check(handle, &error)) return std::nullopt;
+    return Error(error);
+}
+
 /// The blocking interface of a class, which frees the handle. `End` is what it does first, such as `ks_unlock`.
 template <template <class> class Basic, auto End = nullptr>
 class Owner : public Basic<Blocking> {
@@ -113,7 +134,7 @@ public:
 private:
     void free() noexcept {
         if (this->handle_ == nullptr) return;
-        // If the server does not answer, the library continues in the background.
+        // If the server does not respond, the library continues in the background.
         if constexpr (!std::is_null_pointer_v<decltype(End)>) ks_wait(End(this->handle_), END_LIMIT_MS, nullptr);
         ks_free(this->handle_);
     }

@@ -1,7 +1,7 @@
 // Barriers and queues.
 #pragma once
 
-#include <keystead/object.hpp>
+#include <keystead/lock.hpp>
 
 #include <algorithm>
 
@@ -23,17 +23,44 @@ public:
         return Face::run(ks_barrier_release(client_, detail::bytes(name_)), detail::number<bool>);
     }
 
-    /// Waits until the barrier is open.
+    /// Waits until the barrier is released, even if it is held again at once.
     Returns<Face, void> wait() const {
         return Face::run(ks_barrier_wait(client_, detail::bytes(name_)), detail::nothing);
     }
 
+    /// Waits for `timeout` at most. Then it fails with `ErrorKind::DeadlineExceeded`, or with `ErrorKind::Unavailable`
+    /// if the cluster did not respond.
+    Returns<Face, void> wait(std::chrono::milliseconds timeout) const {
+        const std::int64_t limit = std::max<std::int64_t>(timeout.count(), 0);
+        return Face::run(ks_barrier_wait_for(client_, detail::bytes(name_), limit), detail::nothing);
+    }
+
 private:
-    ks_client* client_;
+    detail::SharedClient client_;
     std::string name_;
 };
 
-/// A queue by name, in the store. Each item goes to one consumer. Go's `recipe.Queue` uses the same ones.
+template <class Face>
+class BasicClaimedItem : public BasicLock<Face> {
+public:
+    using BasicLock<Face>::BasicLock;
+
+    /// The item, as it was enqueued.
+    std::string value() const { return detail::record<detail::text>(detail::checked(ks_claimed_item, this->handle_)); }
+
+    /// Acknowledges the item, which removes it from the queue. Fails with `ErrorKind::LockLost` if the claim had ended
+    /// before, so that another consumer may process the item too.
+    Returns<Face, void> ack() const { return Face::run(ks_ack(this->handle_), detail::nothing); }
+};
+
+/// An item that this consumer has claimed, with the guarantees of a `Lock`. It stays in the queue, hidden from other
+/// consumers, until `ack`. It returns to its place if the claim is lost, unlocked or destroyed before that.
+class [[nodiscard]] ClaimedItem : public detail::Owner<BasicClaimedItem, ks_unlock> {
+public:
+    using Owner::Owner;
+};
+
+/// A queue by name. Each item goes to one consumer at a time. Go's `recipe.Queue` uses the same ones.
 template <class Face>
 class BasicQueue {
 public:
@@ -44,16 +71,23 @@ public:
         return Face::run(ks_enqueue(client_, detail::bytes(name_), detail::bytes(item)), detail::nothing);
     }
 
-    /// Takes the first item, and waits if there is none. After `timeout` the call fails with
-    /// `ErrorKind::DeadlineExceeded` and has taken nothing. Do not limit it with `Call::wait` instead, which may lose
-    /// an item that is being taken.
+    /// Claims the first available item, and waits if there is none. This is at-least-once delivery: the item returns to
+    /// the queue unless it is acknowledged. After the timeout in `options` the call fails as `dequeue` does.
+    Returns<Face, ClaimedItem> claim(const LockOptions& options = {}) const {
+        const ks_lock_options raw = options.raw();
+        return Face::run(ks_claim(client_, detail::bytes(name_), &raw), detail::object<ClaimedItem>);
+    }
+
+    /// Removes the first available item, and waits if there is none. After `timeout` the call fails with
+    /// `ErrorKind::DeadlineExceeded`, or with `ErrorKind::Unavailable` if the cluster did not respond. A timeout or a
+    /// cancellation loses no item, but a crash before the item is processed does: see `claim`.
     Returns<Face, std::string> dequeue(std::optional<std::chrono::milliseconds> timeout = std::nullopt) const {
         const std::int64_t limit = timeout ? std::max<std::int64_t>(timeout->count(), 0) : -1;
         return Face::run(ks_dequeue(client_, detail::bytes(name_), limit), detail::record<detail::text>);
     }
 
 private:
-    ks_client* client_;
+    detail::SharedClient client_;
     std::string name_;
 };
 

@@ -174,6 +174,10 @@ public:
         detail::checked(ks_resolver_report_failure, handle_, address.c_str());
     }
 
+    /// Why the endpoints may be stale, such as an outage or a missing permission. Nothing while they are current. The
+    /// resolver retries by itself. Sends no request.
+    std::optional<Error> error() const { return detail::error_of(ks_resolver_check, handle_); }
+
     /// Waits until the endpoints differ from `seen`.
     Returns<Face, std::vector<Endpoint>> changed(const std::vector<Endpoint>& seen) const {
         const auto raw = detail::list(seen.data(), seen.size(), [](const Endpoint& endpoint) {

@@ -54,6 +54,8 @@ public:
 private:
     friend class Client;
 
+    bool is_outdated() const { return ks_stm_is_outdated(run_.get()); }
+
     bool commit() const { return Blocking::run(ks_stm_commit(run_.get()), detail::number<bool>); }
 
     detail::Pointer<ks_stm_run> run_;

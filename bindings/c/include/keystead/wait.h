@@ -388,8 +388,21 @@ static inline ks_snapshot *ks_wait_save_snapshot(ks_client *client, const char *
 }
 
 KS_MUST_USE
+static inline ks_guard *ks_wait_claim(ks_client *client, ks_bytes name, const ks_lock_options *options, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_guard, ks_wait(ks_claim(client, name, options), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_bytes *ks_wait_dequeue(ks_client *client, ks_bytes name, int64_t timeout_ms, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_bytes, ks_wait(ks_dequeue(client, name, timeout_ms), wait_ms, error));
+}
+
+static inline bool ks_wait_barrier_wait_for(ks_client *client, ks_bytes name, int64_t timeout_ms, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_barrier_wait_for(client, name, timeout_ms), wait_ms, error);
+}
+
+static inline bool ks_wait_ack(ks_guard *guard, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_ack(guard), wait_ms, error);
 }
 
 static inline bool ks_wait_enqueue(ks_client *client, ks_bytes name, ks_bytes item, int64_t wait_ms, ks_error **error) {

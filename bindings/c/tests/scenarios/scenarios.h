@@ -50,6 +50,8 @@
     /* services.c */                                                                                                                        \
     DO(a_barrier_holds_everybody_up)                                                                                                        \
     DO(an_item_goes_to_one_taker)                                                                                                           \
+    DO(a_claimed_item_returns_unless_it_is_acknowledged)                                                                                    \
+    DO(closing_an_object_ends_its_waits)                                                                                                    \
     DO(a_service_is_found_while_it_is_registered)                                                                                           \
     DO(a_registration_comes_back_when_its_session_was_lost)                                                                                 \
     DO(a_cache_is_in_step_with_the_store)                                                                                                   \

@@ -5,6 +5,7 @@ void a_barrier_holds_everybody_up(void) {
     ok(ks_barrier_wait(client, t("b")));
     check(number(ok(ks_barrier_hold(other, t("b")))) == 1 && number(ok(ks_barrier_hold(client, t("b")))) == 0);
     check(ks_wait(ks_barrier_wait(client, t("b")), 50, &error) == NULL && failed_with(KS_ERROR_KIND_DEADLINE_EXCEEDED));
+    fails(KS_ERROR_KIND_DEADLINE_EXCEEDED, ks_barrier_wait_for(client, t("b"), 0));
     struct heard heard = {0};
     check(ks_start(ks_barrier_wait(client, t("b")), hear, &heard, &error) && !was_heard(&heard, 50));
     check(number(ok(ks_barrier_release(other, t("b")))) == 1 && number(ok(ks_barrier_release(client, t("b")))) == 0);
@@ -20,6 +21,42 @@ void an_item_goes_to_one_taker(void) {
     fails(KS_ERROR_KIND_DEADLINE_EXCEEDED, ks_dequeue(client, t("q"), 0));
     ok(ks_enqueue(other, t("q"), t("3")));
     check(same(*(ks_bytes *)ok(ks_dequeue(client, t("q"), 0)), "3"));
+}
+
+void a_claimed_item_returns_unless_it_is_acknowledged(void) {
+    ok(ks_enqueue(client, t("q"), t("1")));
+    ks_guard *first = ok(ks_claim(client, t("q"), NULL));
+    fails(KS_ERROR_KIND_DEADLINE_EXCEEDED, ks_claim(other, t("q"), OPTIONS(ks_lock_options, .no_wait = true)));
+    ok(ks_unlock(first));
+    ks_guard *second = ok(ks_claim(other, t("q"), NULL));
+    check(same(*(ks_bytes *)keep(ks_claimed_item(second, &error)), "1"));
+    fails(KS_ERROR_KIND_LOCK_LOST, ks_ack(first));
+    ok(ks_ack(second));
+    fails(KS_ERROR_KIND_DEADLINE_EXCEEDED, ks_dequeue(client, t("q"), 0));
+    ks_guard *lock = ok(ks_lock(client, t("lock"), NULL));
+    fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_ack(lock));
+}
+
+void closing_an_object_ends_its_waits(void) {
+    ks_observer *observer = keep(ks_observe(client, t("e"), &error));
+    ks_resolver *resolver = ok(ks_resolve(client, t("svc")));
+    ks_cache *cache = ok(ks_cache_open(client, ks_prefix(t("cfg/")), 0));
+    ks_subscription *subscription = keep(ks_cache_subscribe(cache, &error));
+    ok(ks_observe_next(observer));
+    ok(ks_subscription_next(subscription, 1));
+    check(ks_resolver_check(resolver, &error) && ks_cache_check(cache, &error));
+    ks_call *waits[] = {ks_observe_next(observer), ks_resolver_changed(resolver, &(ks_service_endpoints){0}), ks_subscription_next(subscription, 1)};
+    struct heard heard[3] = {0};
+    for (int each = 0; each < 3; each++) {
+        check(ks_start(waits[each], hear, &heard[each], &error));
+    }
+    check(ks_observer_close(observer) && ks_resolver_close(resolver) && ks_cache_close(cache));
+    for (int each = 0; each < 3; each++) {
+        check(was_heard(&heard[each], LIMIT_MS) && heard[each].error->kind == KS_ERROR_KIND_CLOSED);
+        ks_free(heard[each].error);
+    }
+    check(!ks_resolver_check(resolver, &error) && failed_with(KS_ERROR_KIND_CLOSED));
+    check(!ks_cache_check(cache, &error) && failed_with(KS_ERROR_KIND_CLOSED));
 }
 
 void a_service_is_found_while_it_is_registered(void) {

@@ -6,6 +6,7 @@ SCENARIO(a_barrier_holds_everybody_up) {
     mine.wait();
     expect(theirs.hold() && !mine.hold());
     fails(ErrorKind::DeadlineExceeded, client.async().barrier("b").wait().wait(50ms));
+    fails(ErrorKind::DeadlineExceeded, mine.wait(0ms));
     std::future<void> waiting = client.async().barrier("b").wait().future();
     expect(mine.release() && !theirs.release());
     waiting.get();
@@ -20,6 +21,65 @@ SCENARIO(an_item_goes_to_one_taker) {
     fails(ErrorKind::DeadlineExceeded, mine.dequeue(0ms));
     mine.enqueue("3");
     expect(mine.dequeue() == "3");
+}
+
+SCENARIO(a_claimed_item_returns_unless_it_is_acknowledged) {
+    client.queue("q").enqueue("1");
+    {
+        const ClaimedItem dropped = client.queue("q").claim();
+        fails(ErrorKind::DeadlineExceeded, other.queue("q").claim({.timeout = 0ms}));
+    }
+    const ClaimedItem item = other.queue("q").claim();
+    expect(item.value() == "1" && item.held());
+    item.ack();
+    fails(ErrorKind::LockLost, item.ack());
+    fails(ErrorKind::DeadlineExceeded, client.queue("q").dequeue(0ms));
+}
+
+SCENARIO(closing_an_object_ends_its_waits) {
+    const LeaderObserver observer = client.election("e").observe();
+    const Resolver resolver = client.resolve("svc");
+    const Cache cache = client.cache(prefix("cfg/"));
+    expect(!observer.next().kv && !resolver.error() && !cache.error());
+    auto leader = observer.async().next().future();
+    auto endpoints = resolver.async().changed({}).future();
+    observer.close();
+    resolver.close();
+    cache.close();
+    fails(ErrorKind::Closed, leader.get());
+    fails(ErrorKind::Closed, endpoints.get());
+    expect(resolver.error()->kind() == ErrorKind::Closed && cache.error()->kind() == ErrorKind::Closed);
+}
+
+SCENARIO(what_comes_from_a_temporary_keeps_working) {
+    const auto election = client.with_namespace("").election("e");
+    CacheSubscription changes = client.cache(prefix("e/")).subscribe();
+    expect(changes.next()->kvs.empty());
+    const Leadership leadership = election.campaign("me");
+    expect(changes.next()->events[0].kv.value == "me");
+}
+
+SCENARIO(a_candidate_leads_again_after_a_loss) {
+    std::atomic<int> terms = 0, errors = 0;
+    const auto work = [&](const Leadership&, const StopSignal& stop) {
+        ++terms;
+        stop.wait();
+    };
+    const Candidate candidate = client.election("e").lead("me", work, {}, [&](const std::exception&) { ++errors; });
+    until([&] { return terms == 1; });
+    {
+        const Candidate waiting = other.election("e").lead("you", work);
+        until([&] { return other.range(prefix("e/")).count == 2; });
+    }
+    other.remove(prefix("e/"));
+    until([&] { return terms == 2; });
+    expect(candidate.leads() && errors == 1 && !candidate.error());
+    candidate.close();
+    expect(!candidate.leads() && !candidate.active() && !other.election("e").leader());
+
+    const Candidate refused = client.election("").lead("me", work, {}, [&](const std::exception&) { ++errors; });
+    until([&] { return !refused.active(); });
+    expect(errors == 2 && refused.error()->kind() == ErrorKind::InvalidArgument);
 }
 
 SCENARIO(a_service_is_found_while_it_is_registered) {

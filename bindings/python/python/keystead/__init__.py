@@ -85,16 +85,8 @@ from ._operate import (
     Cluster,
     Maintenance,
 )
-from ._recipes import (
-    AsyncBarrier,
-    AsyncQueue,
-    AsyncRwLock,
-    AsyncSemaphore,
-    Barrier,
-    Queue,
-    RwLock,
-    Semaphore,
-)
+from ._queue import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
+from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock, Semaphore
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._server import Server, ServerStartError
 from ._session import AsyncLease, AsyncSession, Lease, Session
@@ -162,6 +154,7 @@ __all__ = [
     "AsyncCache",
     "AsyncCacheSubscription",
     "AsyncCandidate",
+    "AsyncClaimedItem",
     "AsyncClient",
     "AsyncCluster",
     "AsyncElection",
@@ -191,6 +184,7 @@ __all__ = [
     "Candidate",
     "Check",
     "CheckFailure",
+    "ClaimedItem",
     "Client",
     "ClientOptions",
     "Closed",

@@ -6,11 +6,12 @@ from collections.abc import Iterator, Mapping
 from types import TracebackType
 from typing import Any, Self, TypeVar, overload
 
+from . import _taking
 from ._errors import KeysteadError
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._native import KeyValue
 from ._reopened import Reopened
-from ._values import CacheNotice, Data, Lag, Length, cache_notice
+from ._values import CacheNotice, Data, Lag, Length
 
 _T = TypeVar("_T")
 
@@ -53,6 +54,13 @@ class CacheVerbs(Reopened, Mapping[bytes, KeyValue]):
     def lag(self) -> Lag:
         """How far the cache is behind the server: a `Lag`."""
         return Lag(*self._native.lag())
+
+    @property
+    def error(self) -> KeysteadError | None:
+        """Why the keys may be stale, such as `Unavailable` or `PermissionDenied`. None while they are current. The
+        cache retries by itself. Sends no request.
+        """
+        return self._native.error()
 
     def sync(self) -> Returns[int]:
         """Waits until the cache contains every write that finished before this call. Returns the revision."""
@@ -150,9 +158,14 @@ class SubscriptionVerbs:
         """Cancels the subscription, which then returns nothing more. Never blocks."""
         self._native.cancel()
 
+    def _prefetched(self) -> CacheNotice | None:
+        for notice in map(_notice, iter(self._native.prefetched, None)):
+            return notice
+        return None
 
-def _first(reserved):
-    return None if reserved is None else cache_notice(reserved.first())
+
+_notice = _taking.record(CacheNotice)
+_first = _taking.first_as(_notice)
 
 
 class CacheSubscription(SubscriptionVerbs, Blocking):
@@ -162,8 +175,8 @@ class CacheSubscription(SubscriptionVerbs, Blocking):
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """
-        if (notice := self._native.prefetched()) is not None:
-            return cache_notice(notice)
+        if (notice := self._prefetched()) is not None:
+            return notice
         return self._run(self._native.next_batch(1000, timeout), _first)
 
     def __iter__(self) -> Self:
@@ -191,8 +204,8 @@ class AsyncCacheSubscription(SubscriptionVerbs, OnLoop):
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """
-        if (notice := self._native.prefetched()) is not None:
-            return cache_notice(notice)
+        if (notice := self._prefetched()) is not None:
+            return notice
         return await self._run(self._native.next_batch(1000, timeout), _first)
 
     def __aiter__(self) -> Self:

@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from . import _background, _log, _native
-from ._errors import Closed, Forked, KeysteadError, LockLost
+from ._errors import Closed, DeadlineExceeded, Forked, KeysteadError, LockLost, Unavailable
 from ._interruptible import Interruptible
 from ._modes import Blocking, OnLoop, awaited
 
@@ -30,6 +30,7 @@ class CandidateVerbs:
         """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
         self._request, self._elected, self._function, self._what = request, elected, function, what
         self._leadership = None
+        self._error: KeysteadError | None = None
         self._pause_secs = _MIN_PAUSE_SECS
         self._start()
 
@@ -37,6 +38,13 @@ class CandidateVerbs:
     def leads(self) -> bool:
         """Whether this candidate leads now, according to the local clock. Sends no request."""
         return (leadership := self._leadership) is not None and leadership.held
+
+    @property
+    def error(self) -> KeysteadError | None:
+        """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
+        candidate was last elected. Sends no request.
+        """
+        return self._error
 
     @contextlib.contextmanager
     def _round(self) -> Iterator[None]:
@@ -46,13 +54,18 @@ class CandidateVerbs:
         except (Closed, Forked):
             raise
         except KeysteadError as error:
-            _log.logger.warning("campaigning again for %s: %s", self._what, error)
+            if isinstance(error, Unavailable | DeadlineExceeded | LockLost) or str(error) == str(self._error):
+                _log.logger.warning("campaigning again for %s: %s", self._what, error)
+            else:
+                # An operator must act, so this is also shown if the application has not set up logging.
+                _log.failure(f"cannot campaign for {self._what}; retrying", error)
+            self._error = error
             self._pause_secs = min(2 * self._pause_secs, _MAX_PAUSE_SECS)
 
     @contextlib.contextmanager
     def _term(self, leadership: Any) -> Iterator[None]:
         """Surrounds the function. The end of the leadership's own block reports a loss."""
-        self._leadership, self._pause_secs = leadership, _MIN_PAUSE_SECS
+        self._leadership, self._error, self._pause_secs = leadership, None, _MIN_PAUSE_SECS
         try:
             with _background.logging_failure(f"the function for {self._what} raised an exception; resigning"):
                 try:

@@ -18,6 +18,7 @@ class Demand(NamedTuple):
     name: bytes
     units: int = 1
     capacity: int = 1
+    is_read: bool = False
 
     def __str__(self) -> str:
         return f"the {self.kind} {self.name.decode(errors='backslashreplace')!r}"
@@ -51,10 +52,10 @@ def _key(demand: Demand, scheduler: int) -> Hashable:
 
 
 class Suspicion:
-    """The caller seems to wait for itself, or for a task that it blocks."""
+    """The caller seems to wait for itself, or for a task that it blocks. A nested read does so only `behind_writer`."""
 
-    def __init__(self, demand: Demand, site: Site, own: list[Claim]) -> None:
-        self._demand, self._site, self._own = demand, site, own
+    def __init__(self, demand: Demand, site: Site, own: list[Claim], *, behind_writer: bool = False) -> None:
+        self._demand, self._site, self._own, self.behind_writer = demand, site, own, behind_writer
 
     def probes(self) -> list[Call]:
         """Calls that fail unless the caller still holds the lock. Another client may have deleted its key."""
@@ -66,6 +67,7 @@ class Suspicion:
         held = f"{demand}, taken at {holder.place.file}:{holder.place.line}"
         if holder.runner == self._site.runner:
             text = f"the caller already holds {held}, and would wait for itself"
+            text += " behind a queued writer" if self.behind_writer else ""
         else:
             text = (
                 f"another task of this event loop holds {held}, and this blocking call would stop it; use `client.aio`"
@@ -89,7 +91,12 @@ def suspect(demand: Demand, *, blocking: bool) -> Suspicion | None:
         return site.follows(claim.site) if claim.site.runner == site.runner else blocking and claim.scoped
 
     own = [claim for claim in claims if waits_for_caller(claim) and claim.native.state[0] != "lost"]
-    return Suspicion(demand, site, own) if _exclude(own, demand) else None
+    if _exclude(own, demand):
+        return Suspicion(demand, site, own)
+    if own and demand.is_read:
+        # The read would wait for a writer, which needs the whole lock.
+        return Suspicion(demand._replace(units=demand.capacity), site, own, behind_writer=True)
+    return None
 
 
 def warn_of_blocked_loop(demand: Demand) -> None:

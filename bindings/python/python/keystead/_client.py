@@ -18,7 +18,8 @@ from ._lock import AsyncLock, Lock
 from ._modes import Blocking, OnLoop, awaited
 from ._native import Header, KeyValue
 from ._operate import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance
-from ._recipes import AsyncBarrier, AsyncQueue, AsyncRwLock, AsyncSemaphore, Barrier, Queue, RwLock, Semaphore
+from ._queue import AsyncQueue, Queue
+from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock, Semaphore
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
@@ -151,7 +152,12 @@ class Client(ClientVerbs, Blocking):
         runs = self._native.stm(isolation)
         while True:
             run = self._run(runs.begin())
-            done = work(Stm(run))
+            try:
+                done = work(Stm(run))
+            except Exception:
+                # A compaction made a read fail. The commit then fails too, and counts the attempt.
+                if not run.is_outdated():
+                    raise
             if self._run(run.commit()):
                 return done
 
@@ -292,7 +298,12 @@ class AsyncClient(ClientVerbs, OnLoop):
         runs = self._native.stm(isolation)
         while True:
             run = await self._run(runs.begin())
-            done = await work(AsyncStm(run))
+            try:
+                done = await work(AsyncStm(run))
+            except Exception:
+                # A compaction made a read fail. The commit then fails too, and counts the attempt.
+                if not run.is_outdated():
+                    raise
             if await self._run(run.commit()):
                 return done
 

@@ -15,7 +15,8 @@ from ._lock import AsyncLock, Lock
 from ._modes import Opening
 from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
 from ._operate import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance
-from ._recipes import AsyncBarrier, AsyncQueue, AsyncRwLock, AsyncSemaphore, Barrier, Queue, RwLock, Semaphore
+from ._queue import AsyncQueue, Queue
+from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock, Semaphore
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm

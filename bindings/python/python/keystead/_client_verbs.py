@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import json
 from collections.abc import Callable, Iterable
 from typing import Any, Literal, Self
 
@@ -20,9 +19,10 @@ from ._modes import Opens, Returns
 from ._native import Header
 from ._operate import Auth, Cluster, Maintenance
 from ._pickling import Origin, PickledAsOrigin, pickled_as_call
-from ._recipes import Barrier, Queue, RwLock, Semaphore
-from ._registry import Registration, Resolver, tag_list
-from ._session import Lease, Session, SessionVerbs
+from ._queue import Queue
+from ._recipes import Barrier, RwLock, Semaphore
+from ._registry import Registration, Resolver, metadata_text, tag_list
+from ._session import Lease, Session, native_session
 from ._values import Data, HasLease, Length, LockQueue, Service, locks, services
 from ._watch import Watch
 
@@ -164,7 +164,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         """
         if timeout is not None:
             timeout = _native.seconds(timeout)
-        return self._Lock(self._native.lock(name, _native_of(session), ttl), self, timeout)
+        return self._Lock(self._native.lock(name, native_session(session), ttl), self, timeout)
 
     def try_lock(
         self, name: Data, *, ttl: Length | None = None, session: Session | None = None
@@ -202,7 +202,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         >>> async with client.rwlock("locks/table").write(timeout="5s") as guard:
         ...     await guard.put("table", "written by the lock holder")
         """
-        return self._RwLock(self._native.rwlock(name, _native_of(session), ttl), self._native.key_space)
+        return self._RwLock(self._native.rwlock(name, native_session(session), ttl), self._native.key_space)
 
     @pickled_as_call
     def semaphore(
@@ -216,7 +216,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         >>> async with client.semaphore("downloads", 3).acquire(timeout="1m"):
         ...     print("one of three")
         """
-        native = self._native.semaphore(name, permits, _native_of(session), ttl)
+        native = self._native.semaphore(name, permits, native_session(session), ttl)
         return self._Semaphore(native, self._native.key_space, permits)
 
     @pickled_as_call
@@ -234,14 +234,18 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         """A queue. Sends no request yet.
 
         >>> client.queue("jobs").enqueue("job 1")
-        >>> client.queue("jobs").dequeue(timeout="10s")
+        >>> with client.queue("jobs").claim(timeout="10s") as item:
+        ...     print(item.value)
+        ...     item.ack()
         b'job 1'
 
         >>> await client.queue("jobs").enqueue("job 1")
-        >>> await client.queue("jobs").dequeue(timeout="10s")
+        >>> async with client.queue("jobs").claim(timeout="10s") as item:
+        ...     print(item.value)
+        ...     await item.ack()
         b'job 1'
         """
-        return self._Queue(self._native.queue(name))
+        return self._Queue(self._native.queue(name), self._native.key_space)
 
     @pickled_as_call
     def election(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Election:
@@ -253,7 +257,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         >>> async with client.election("elections/scheduler").campaign("10.0.0.1:8080") as leadership:
         ...     await leadership.put("plan", "written by the leader")
         """
-        return self._Election(self._native.election(name, _native_of(session), ttl), self._native.key_space)
+        return self._Election(self._native.election(name, native_session(session), ttl), self._native.key_space)
 
     # Services and caches.
 
@@ -284,7 +288,7 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
         >>> async with client.register("services/api", "10.0.0.1:80", metadata={"zone": "a"}):
         ...     print("clients that resolve services/api find this address")
         """
-        given = service, address, json.dumps(metadata), tag_list(tags), ttl
+        given = service, address, metadata_text(metadata), tag_list(tags), ttl
         wrap = functools.partial(self._Registration, client=self._native, place=Site().place)
         if check is None:
             return self._open(self._native.register(*given), wrap)
@@ -424,11 +428,3 @@ class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
 
     def __repr__(self):
         return f"<{type(self).__name__} of {', '.join(self._native.endpoints)}>"
-
-
-def _native_of(session):
-    if session is None:
-        return None
-    if not isinstance(session, SessionVerbs):
-        raise TypeError(f"expected a session from Client.session(), not {type(session).__name__}")
-    return session._share()

@@ -5,12 +5,14 @@ from __future__ import annotations
 import functools
 import threading
 from collections.abc import Awaitable, Callable
+from types import TracebackType
 from typing import Any, Self
 
-from . import _background
+from . import _background, _taking
 from ._blocks import Site
 from ._candidate import AsyncCandidate, Candidate
 from ._claims import Demand
+from ._errors import Closed
 from ._guard import Taking, _AsyncGuard, _BlockingGuard
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._native import KeyValue
@@ -84,7 +86,9 @@ class ElectionVerbs(Taking, PickledAsCall):
         return self._run(self._native.leader())
 
     def observe(self) -> LeaderObserver:
-        """Observes the election: iterating returns the current leader, then every change."""
+        """Observes the election: iterating returns the current leader, then every change. The observer is a context
+        manager.
+        """
         return self._Observer(self._native.observe())
 
     def _candidate(self, kind: Any, value: Data, function: Any) -> Any:
@@ -94,42 +98,74 @@ class ElectionVerbs(Taking, PickledAsCall):
         return kind(request, lambda native: self._Guard(native, self._demand, Site()), function, str(self._demand))
 
 
-def _leader_event(reserved):
-    return LeaderEvent._make(reserved.first())
+_leader_event = _taking.first_as(_taking.record(LeaderEvent))
 
 
-class LeaderObserver(Blocking):
-    """The leaders of an election. Iterating returns `LeaderEvent`s and never ends."""
+class LeaderObserverVerbs:
+    """The leaders of an election. Iterating returns `LeaderEvent`s until `close`. As a context manager it closes at the
+    end of the block.
+    """
 
     def __init__(self, native: Any) -> None:
         self._native = native
+        self._closed = False
 
-    def next(self, timeout: Length | None = None) -> LeaderEvent:
-        """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds."""
+    def next(self, timeout: Length | None = None) -> Returns[LeaderEvent]:
+        """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds, and
+        `Closed` after `close`. After another error, such as `PermissionDenied`, the next call tries again.
+        """
         return self._run(self._native.next(timeout), _leader_event)
+
+    def close(self) -> None:
+        """Closes the observer, which ends the waits of all threads and tasks. Never blocks."""
+        self._closed = True
+        self._native.close()
+
+
+class LeaderObserver(LeaderObserverVerbs, Blocking):
+    __doc__ = LeaderObserverVerbs.__doc__
 
     def __iter__(self) -> Self:
         return self
 
     def __next__(self) -> LeaderEvent:
-        return self.next()
+        try:
+            return self.next()
+        except Closed:
+            if self._closed:
+                raise StopIteration from None
+            raise
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.close()
 
 
-class AsyncLeaderObserver(OnLoop):
-    __doc__ = LeaderObserver.__doc__
-
-    def __init__(self, native: Any) -> None:
-        self._native = native
-
-    def next(self, timeout: Length | None = None) -> Returns[LeaderEvent]:
-        """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds."""
-        return self._run(self._native.next(timeout), _leader_event)
+class AsyncLeaderObserver(LeaderObserverVerbs, OnLoop):
+    __doc__ = LeaderObserverVerbs.__doc__
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> LeaderEvent:
-        return await self.next()
+        try:
+            return await self.next()
+        except Closed:
+            if self._closed:
+                raise StopAsyncIteration from None
+            raise
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.close()
 
 
 class Election(ElectionVerbs, Blocking):
@@ -143,7 +179,7 @@ class Election(ElectionVerbs, Blocking):
 
         The function must return soon after `stop` is set: the leadership is lost, or the candidate is being closed.
         When it returns or raises an exception, which is logged, the candidate resigns and campaigns again. It also
-        outlasts outages, unless the election was given a `session`.
+        outlasts outages and missing permissions, unless the election was given a `session`: see `Candidate.error`.
 
         >>> def plan(leadership, stop):
         ...     while not stop.wait(10):
@@ -165,8 +201,8 @@ class AsyncElection(ElectionVerbs, OnLoop):
         Returns the candidate at once.
 
         The function is cancelled when the leadership is lost or the candidate is closed. When it returns or raises an
-        exception, which is logged, the candidate resigns and campaigns again. It also outlasts outages, unless the
-        election was given a `session`.
+        exception, which is logged, the candidate resigns and campaigns again. It also outlasts outages and missing
+        permissions, unless the election was given a `session`: see `AsyncCandidate.error`.
 
         >>> async def plan(leadership):
         ...     await leadership.put("plan", "written by the leader")

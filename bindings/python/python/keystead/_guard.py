@@ -97,11 +97,14 @@ class GuardVerbs(Kept):
 
     def _let_go(self):
         """Starts the release. Returns the call that waits for it, which fails if the lock had been lost before."""
+        self._before_release()
+        return self._native.release().detach()
+
+    def _before_release(self) -> None:
         self._place = None
         self._claim.withdraw()
         if self._callbacks is not None:
             self._callbacks.before_release()
-        return self._native.release().detach()
 
     def _expect_loss(self) -> _LossCallbacks:
         self._callbacks = self._callbacks or _LossCallbacks(self._native)
@@ -127,7 +130,9 @@ class GuardVerbs(Kept):
 
 
 class _LossCallbacks:
-    """Tells the callbacks of a guard a loss from a release, also if the holder notices the loss first and releases."""
+    """Distinguishes a loss from a release for the callbacks of a guard, even if the holder notices the loss first and
+    releases.
+    """
 
     def __init__(self, native: Any) -> None:
         self._native = native

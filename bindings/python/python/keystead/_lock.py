@@ -136,7 +136,7 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
 
         Returns false if another client still held it after `timeout` seconds, or at once with `blocking=False`. The
         default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
-        answer.
+        respond.
         """
         site = self._holds.attempt()
         try:
@@ -194,7 +194,7 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
 
         Returns false if another client still held it after `timeout` seconds, or at once with `blocking=False`. The
         default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
-        answer.
+        respond.
         """
         return self._acquired(self._holds.attempt(), self._acquire(blocking, timeout))
 

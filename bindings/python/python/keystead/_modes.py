@@ -12,6 +12,7 @@ A shared method is annotated with the classes for threads, and with `Returns` or
 """
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import sys
@@ -21,7 +22,7 @@ from typing import Generic, NoReturn, TypeVar
 
 from . import _forks, _green, _log, _native, _platform
 from ._claims import suspect, warn_of_blocked_loop
-from ._errors import KeysteadError, LockTimeout
+from ._errors import DeadlineExceeded, KeysteadError, LockTimeout
 from ._event_loop import running_loop
 from ._kept import Kept
 from ._rescue import rescued
@@ -75,6 +76,9 @@ class Blocking:
     @classmethod
     def _acquiring(cls, request, timeout, wrap, demand):
         if timeout is None and (suspicion := suspect(demand, blocking=True)):
+            if suspicion.behind_writer:
+                with contextlib.suppress(LockTimeout):
+                    return cls._taking(request(0), wrap)
             try:
                 for probe in suspicion.probes():
                     wait(probe)
@@ -85,7 +89,7 @@ class Blocking:
         if timeout is None and asyncio._get_running_loop() is not None:
             try:
                 return cls._taking(request(0), wrap)
-            except LockTimeout:
+            except DeadlineExceeded:
                 pass
             warn_of_blocked_loop(demand)
         return cls._taking(request(timeout), wrap)
@@ -112,7 +116,7 @@ class OnLoop:
 
     @staticmethod
     def _acquiring(request, timeout, wrap, demand):
-        return Opening(_take(request(timeout), wrap, demand if timeout is None else None))
+        return Opening(_take(request(timeout), wrap, demand if timeout is None else None, request))
 
     @staticmethod
     def _finish(call):
@@ -137,9 +141,12 @@ async def _complete(call, wrap=None):
     return answer if wrap is None else wrap(answer)
 
 
-async def _take(call, wrap, demand=None):
+async def _take(call, wrap, demand=None, request=None):
     # Checked here, because the call may run in another task than the one that created it.
     if demand is not None and (suspicion := suspect(demand, blocking=False)):
+        if suspicion.behind_writer:
+            with contextlib.suppress(LockTimeout):
+                return await _take(request(0), wrap)
         try:
             for probe in suspicion.probes():
                 await _complete(probe)

@@ -330,5 +330,8 @@ def end_records() -> None:
 def shut_down_at_exit() -> None:
     """Makes the I/O threads revoke the leases and end when the interpreter has exited."""
 
+def changes(notice: object) -> list[Event | Reset]:
+    """The single changes of a watch's notice, or the notice itself if it is a `Reset` that stands for missing changes."""
+
 def seconds(length: Any) -> float:
     """Converts any accepted form of a duration to seconds."""

@@ -1,4 +1,4 @@
-"""Reader-writer locks, semaphores, barriers and queues, with the same keys as Go's recipes."""
+"""Reader-writer locks, semaphores and barriers, with the same keys as Go's recipes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ._claims import Demand
 from ._guard import AsyncGuard, Guard, Taking
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._pickling import PickledAsCall
-from ._values import Data, Length
+from ._values import Length
 
 
 class RwLockVerbs(Taking, PickledAsCall):
@@ -18,8 +18,8 @@ class RwLockVerbs(Taking, PickledAsCall):
 
     def __init__(self, native: Any, key_space: Any) -> None:
         self._native = native
-        self._reading = Demand("reader-writer lock", key_space, native.name, capacity=sys.maxsize)
-        self._writing = self._reading._replace(units=sys.maxsize)
+        self._reading = Demand("reader-writer lock", key_space, native.name, capacity=sys.maxsize, is_read=True)
+        self._writing = self._reading._replace(units=sys.maxsize, is_read=False)
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -27,6 +27,8 @@ class RwLockVerbs(Taking, PickledAsCall):
     def read(self, timeout: Length | None = None) -> Opens[Guard]:
         """Takes the lock for reading, together with other readers. Returns a guard. Raises `LockTimeout` if it was
         not free within `timeout` seconds; 0 does not wait.
+
+        It is not reentrant. Without a timeout, a read inside the block of another raises `Deadlock` if a writer waits.
         """
         return self._take(self._native.read, self._reading, timeout)
 
@@ -46,7 +48,7 @@ class RwLockVerbs(Taking, PickledAsCall):
 
 
 class SemaphoreVerbs(Taking, PickledAsCall):
-    """A semaphore by name. All clients must use the same number of permits."""
+    """A semaphore by name. If clients disagree on the number of permits, the smallest number in use applies."""
 
     def __init__(self, native: Any, key_space: Any, permits: int) -> None:
         self._native = native
@@ -86,34 +88,12 @@ class BarrierVerbs(PickledAsCall):
         return self._run(self._native.release())
 
     def wait(self, timeout: Length | None = None) -> Returns[None]:
-        """Waits until the barrier is open. Raises `DeadlineExceeded` if it was still closed after `timeout` seconds;
-        0 does not wait.
+        """Waits until the barrier is released, even if it is held again at once.
+
+        Raises `DeadlineExceeded` if it stayed closed for `timeout` seconds; 0 does not wait. Raises `Unavailable` if
+        the cluster did not respond.
         """
         return self._run(self._native.wait(timeout))
-
-
-class QueueVerbs(PickledAsCall):
-    """A queue by name. Items leave it in the order in which they were added, and each goes to one client."""
-
-    def __init__(self, native: Any) -> None:
-        self._native = native
-
-    def __repr__(self):
-        return f"<{type(self).__name__} {self._native.name!r}>"
-
-    def enqueue(self, item: Data) -> Returns[None]:
-        """Adds an item to the end of the queue. If a call fails with an unknown outcome, repeating it may add the
-        item twice.
-        """
-        return self._run(self._native.enqueue(item))
-
-    def dequeue(self, timeout: Length | None = None) -> Returns[bytes]:
-        """Takes the first item, as bytes, and waits for one if the queue is empty. Raises `DeadlineExceeded` if it
-        was empty for `timeout` seconds; 0 does not wait.
-
-        A timeout loses no item. Interrupting or cancelling the call while it takes an item may lose that item.
-        """
-        return self._run(self._native.dequeue(timeout))
 
 
 class RwLock(RwLockVerbs, Blocking):
@@ -142,11 +122,3 @@ class Barrier(BarrierVerbs, Blocking):
 
 class AsyncBarrier(BarrierVerbs, OnLoop):
     __doc__ = BarrierVerbs.__doc__
-
-
-class Queue(QueueVerbs, Blocking):
-    __doc__ = QueueVerbs.__doc__
-
-
-class AsyncQueue(QueueVerbs, OnLoop):
-    __doc__ = QueueVerbs.__doc__

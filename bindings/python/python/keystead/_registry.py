@@ -4,11 +4,13 @@ naming package.
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Callable, Iterable, Sequence
 from types import TracebackType
 from typing import Any, Literal, Self
 
+from ._blocks import Site
 from ._check import CheckTask, start_thread
 from ._errors import KeysteadError
 from ._kept import Kept
@@ -21,6 +23,20 @@ from ._values import CheckFailure, Endpoint, Length, RegistrationState, check_fa
 def tag_list(tags: str | Iterable[str]) -> list[str]:
     """A text is one tag, and not a tag for each of its letters."""
     return [tags] if isinstance(tags, str) else list(tags)
+
+
+def metadata_text(metadata: Any) -> str:
+    """The JSON text of an address's metadata."""
+    if isinstance(metadata, str) and metadata.lstrip().startswith(("{", "[")):
+        with contextlib.suppress(ValueError):
+            json.loads(metadata)
+            Site().place.warn("the metadata is JSON text, and is registered as one string: pass `json.loads(text)`")
+    try:
+        return json.dumps(metadata, separators=(",", ":"), allow_nan=False)
+    except TypeError as error:
+        raise TypeError(f"the metadata cannot be written as JSON: {error}") from None
+    except (ValueError, RecursionError) as error:
+        raise ValueError(f"the metadata cannot be written as JSON: {error}") from None
 
 
 class RegistrationVerbs(Kept):
@@ -53,9 +69,11 @@ class RegistrationVerbs(Kept):
         """Why the check fails, or the reason of its maintenance: a `CheckFailure`. None while the address is healthy."""
         return check_failure(self._native.failure)
 
-    def changed(self, seen: RegistrationState) -> Returns[RegistrationState]:
-        """Waits until the state differs from `seen` and returns it. Raises `Closed` if it cannot change again."""
-        return self._run(self._native.changed(seen), RegistrationState._make)
+    def changed(self, seen: RegistrationState, timeout: Length | None = None) -> Returns[RegistrationState]:
+        """Waits until the state differs from `seen` and returns it. Raises `DeadlineExceeded` if it did not change
+        within `timeout` seconds, and `Closed` if it cannot change again.
+        """
+        return self._run(self._native.changed(seen, timeout), RegistrationState._make)
 
     def withdraw(self) -> Returns[None]:
         """Ends this registration and its check. The address stays in the registry only if it has other registrations.
@@ -160,10 +178,23 @@ class ResolverVerbs(Reopened):
         """
         self._native.report_failure(address.address if isinstance(address, Endpoint) else address)
 
-    def changed(self, seen: Sequence[Endpoint]) -> Returns[list[Endpoint]]:
-        """Waits until the endpoints differ from the list `seen` and returns them."""
-        seen = [(each.address, json.dumps(each.metadata)) for each in seen]
-        return self._run(self._native.changed(seen), endpoints)
+    @property
+    def error(self) -> KeysteadError | None:
+        """Why the endpoints may be stale, such as `Unavailable` or `PermissionDenied`. None while they are current. The
+        resolver retries by itself. Sends no request.
+        """
+        return self._native.error()
+
+    def changed(self, seen: Sequence[Endpoint], timeout: Length | None = None) -> Returns[list[Endpoint]]:
+        """Waits until the endpoints differ from the list `seen` and returns them.
+
+        Raises `DeadlineExceeded` if they did not change within `timeout` seconds, or `error` if they may be stale then.
+        """
+        texts = self._native.endpoints()
+        # The native half compares texts, and another language may write the same value differently.
+        if endpoints(texts) != list(seen):
+            texts = [(each.address, json.dumps(each.metadata)) for each in seen]
+        return self._run(self._native.changed(texts, timeout), endpoints)
 
     def sync(self) -> Returns[int]:
         """Waits until the resolver knows every address that was registered before this call. Returns the revision."""

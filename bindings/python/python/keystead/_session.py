@@ -178,3 +178,12 @@ class Lease(LeaseVerbs, Blocking):
 
 class AsyncLease(LeaseVerbs, OnLoop):
     __doc__ = LeaseVerbs.__doc__
+
+
+def native_session(session: object) -> Any:
+    """The native half of the `session` argument of a lock or a claim."""
+    if session is None:
+        return None
+    if not isinstance(session, SessionVerbs):
+        raise TypeError(f"expected a session from Client.session(), not {type(session).__name__}")
+    return session._share()

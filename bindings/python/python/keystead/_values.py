@@ -472,12 +472,6 @@ def status(found: Any) -> Status:
     return Status._make((header, *versions, *sizes, leader, *raft, is_learner, errors))
 
 
-def cache_notice(found: Any) -> CacheNotice:
-    """Converts a cache notice of the native half."""
-    kind, revision, told = found
-    return CacheNotice(kind, revision, told if kind == "state" else [], told if kind == "changes" else [])
-
-
 Notice: TypeAlias = (
     _native.Events | _native.Progress | _native.Disconnected | _native.Resumed | _native.Reset | _native.Diff
 )

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import collections
+import itertools
 from collections.abc import AsyncIterator, Callable, Iterator
 from types import TracebackType
 from typing import Any, Self
 
-from . import _background, _log
+from . import _background, _log, _native, _taking
 from ._errors import Closed, Compacted, Forked, KeysteadError
 from ._modes import Blocking, OnLoop, awaited
-from ._native import Diff, Event, Events, KeyValue, Reset
+from ._native import Event, KeyValue, Reset
 from ._values import Lag, Length, Notice
 
 
@@ -24,11 +26,14 @@ class WatchVerbs:
     def __init__(self, native: Any) -> None:
         self._native = native
         self._cancelled = False
+        # The changes that `events` has received and not yielded. They outlast a loop that ends early.
+        self._unread: collections.deque[Event | Reset] = collections.deque()
 
     def cancel(self) -> None:
         """Cancels the watch and drops the notices that were not read. Never blocks."""
         self._cancelled = True
         self._native.cancel()
+        self._unread.clear()
 
     def lag(self) -> Lag:
         """How far the watch is behind the server: a `Lag`."""
@@ -49,56 +54,52 @@ class WatchVerbs:
         _log.failure("a watch has ended, so its callback gets no more changes", error)
         return True
 
+    def _receive(self, reserved: Any) -> bool:
+        """Moves the changes of a reservation to `_unread`, in one native call. Returns false after the last one."""
+        if reserved is not None:
+            notices = itertools.chain.from_iterable(map(type(reserved).batch, [reserved]))
+            self._unread.extend(itertools.chain.from_iterable(map(_native.changes, notices)))
+        return reserved is not None
 
-def _first(reserved):
-    return None if reserved is None else reserved.first()
-
-
-def _batch(reserved):
-    return None if reserved is None else reserved.batch()
-
-
-def _changes(notice):
-    """The single changes of a notice."""
-    kind = type(notice)
-    if kind is Events or kind is Diff:
-        return notice.events
-    if kind is Reset:
-        if notice.cause != "begun":
+    def _unread_change(self) -> Event | None:
+        try:
+            change = _taking.result(self._unread.popleft)
+        except IndexError:
+            return None
+        if change.__class__ is Reset:
             raise Compacted(
-                f"the changes before revision {notice.revision} are no longer available ({notice.cause}); "
+                f"the changes before revision {change.revision} are no longer available ({change.cause}); "
                 "iterate over the watch itself to get the current keys"
             )
-        return [Event.of_state(kv) for kv in notice.kvs]
-    return ()
+        return change
 
 
 class Watch(WatchVerbs, Blocking):
     __doc__ = WatchVerbs.__doc__
 
     def next(self, timeout: Length | None = None) -> Notice | None:
-        """Waits for the next notice. Returns None when the watch has ended.
+        """Waits for the next notice. Returns None when the watch has ended. Interrupting it loses no notice.
 
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
         seconds.
         """
-        if (notice := self._native.prefetched()) is not None:
+        if (notice := _taking.result(self._native.prefetched)) is not None:
             return notice
-        return self._run(self._native.next_batch(1000, timeout), _first)
+        return self._run(self._native.next_batch(1000, timeout), _taking.first)
 
     def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return self._run(self._native.next_batch(most, timeout), _batch)
+        return self._run(self._native.next_batch(most, timeout), _taking.batch)
 
     def events(self) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
-        key.
+        key. If the loop ends early, the next call of `events` continues with the next change.
 
         Raises `Compacted` if changes are missing. Iterating over the watch itself returns a `Reset` in that case.
         """
-        while (batch := self.next_batch()) is not None:
-            for notice in batch:
-                yield from _changes(notice)
+        while self._unread or self._run(self._native.next_batch(1000, None), self._receive):
+            if (change := self._unread_change()) is not None:
+                yield change
 
     def on_event(
         self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None
@@ -152,25 +153,24 @@ class AsyncWatch(WatchVerbs, OnLoop):
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
         seconds.
         """
-        if (notice := self._native.prefetched()) is not None:
+        if (notice := _taking.result(self._native.prefetched)) is not None:
             return notice
-        return await self._run(self._native.next_batch(1000, timeout), _first)
+        return await self._run(self._native.next_batch(1000, timeout), _taking.first)
 
     @awaited
     async def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return await self._run(self._native.next_batch(most, timeout), _batch)
+        return await self._run(self._native.next_batch(most, timeout), _taking.batch)
 
     async def events(self) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
-        key.
+        key. If the loop ends early, the next call of `events` continues with the next change.
 
         Raises `Compacted` if changes are missing. Iterating over the watch itself returns a `Reset` in that case.
         """
-        while (batch := await self.next_batch()) is not None:
-            for notice in batch:
-                for change in _changes(notice):
-                    yield change
+        while self._unread or await self._run(self._native.next_batch(1000, None), self._receive):
+            if (change := self._unread_change()) is not None:
+                yield change
 
     def on_event(
         self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None
@@ -215,6 +215,9 @@ class AsyncWatch(WatchVerbs, OnLoop):
         self.cancel()
 
 
+_first_page = _taking.first_as(iter)
+
+
 class Scan(Blocking):
     """The keys of a scan, in order and all at one revision. It reads nothing until the first key is requested."""
 
@@ -224,9 +227,9 @@ class Scan(Blocking):
 
     def pages(self) -> Iterator[list[KeyValue]]:
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
-        if rest := list(self._page):
+        if rest := [*self._page]:
             yield rest
-        while (page := self._run(self._native.next_batch(), _first)) is not None:
+        while (page := self._run(self._native.next_batch(), _taking.first)) is not None:
             yield page
 
     def __iter__(self) -> Self:
@@ -236,10 +239,9 @@ class Scan(Blocking):
         while True:
             for kv in self._page:
                 return kv
-            page = self._run(self._native.next_batch(), _first)
-            if page is None:
+            if (page := self._run(self._native.next_batch(), _first_page)) is None:
                 raise StopIteration
-            self._page = iter(page)
+            self._page = page
 
 
 class AsyncScan(OnLoop):
@@ -251,9 +253,9 @@ class AsyncScan(OnLoop):
 
     async def pages(self) -> AsyncIterator[list[KeyValue]]:
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
-        if rest := list(self._page):
+        if rest := [*self._page]:
             yield rest
-        while (page := await self._run(self._native.next_batch(), _first)) is not None:
+        while (page := await self._run(self._native.next_batch(), _taking.first)) is not None:
             yield page
 
     def __aiter__(self) -> Self:
@@ -263,7 +265,6 @@ class AsyncScan(OnLoop):
         while True:
             for kv in self._page:
                 return kv
-            page = await self._run(self._native.next_batch(), _first)
-            if page is None:
+            if (page := await self._run(self._native.next_batch(), _first_page)) is None:
                 raise StopAsyncIteration
-            self._page = iter(page)
+            self._page = page

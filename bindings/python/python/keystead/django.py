@@ -1,6 +1,8 @@
 """A client from Django's settings, and locks that last as long as a database transaction."""
 
+import functools
 import weakref
+from collections.abc import Callable
 from typing import Any
 
 from django import conf  # type: ignore[import-untyped]
@@ -70,15 +72,49 @@ def transaction_lock(
     if not connection.in_atomic_block:
         raise transaction.TransactionManagementError("transaction_lock needs an `atomic` block or ATOMIC_REQUESTS")
     key = name.encode() if isinstance(name, str) else bytes(name)
-    hooks = (hook for _, hook, *_ in connection.run_on_commit)
-    if held := [hook.guard for hook in hooks if isinstance(hook, _Release) and hook.name == key]:
+    if held := [release.guard for release in _pending(connection) if release.name == key]:
         held[0].check()
         return held[0]
     guard = client().lock(name, timeout=timeout, ttl=ttl).lock()
-    connection.on_commit(_Release(key, guard))
-    # Django skips the remaining hooks when one raises an exception, and the program's hooks may need the lock.
-    connection.run_on_commit.insert(0, connection.run_on_commit.pop())
+    # Django skips the remaining hooks when one raises an exception, and the application's hooks may need the lock. So
+    # earlier hooks release it first. They keep their positions, which `captureOnCommitCallbacks` relies on.
+    release = _Release(key, guard)
+    connection.run_on_commit[:] = [
+        (savepoints, _after(release, hook), *rest) for savepoints, hook, *rest in connection.run_on_commit
+    ]
+    connection.on_commit(release)
     return guard
+
+
+def _pending(connection: Any) -> list["_Release"]:
+    """The locks that the current transaction holds. In a `TestCase`, hooks stay in the list after they have run."""
+    return [hook for _, hook, *_ in connection.run_on_commit if isinstance(hook, _Release) and hook.is_pending]
+
+
+def _after(release: "_Release", hook: Callable[[], object]) -> Callable[[], object]:
+    """A hook that runs `release` first, unless a rollback has dropped that."""
+    if isinstance(hook, _Release):
+        return hook
+    wrapped = hook if isinstance(hook, _AfterReleases) else _AfterReleases(hook)
+    wrapped.releases.append(weakref.ref(release))
+    return wrapped
+
+
+class _AfterReleases:
+    """A commit hook of the application that was registered before some locks were taken."""
+
+    def __init__(self, hook: Callable[[], object]) -> None:
+        # Django logs this name when a robust hook fails.
+        self.__qualname__ = repr(hook)
+        functools.update_wrapper(self, hook, updated=())
+        self._hook = hook
+        self.releases: list[weakref.ref[_Release]] = []
+
+    def __call__(self) -> object:
+        for reference in self.releases:
+            if release := reference():
+                release()
+        return self._hook()
 
 
 class _Release:
@@ -89,8 +125,13 @@ class _Release:
         self._on_drop = weakref.finalize(self, guard._let_go)  # type: ignore[attr-defined]
         self._on_drop.atexit = False
 
+    @property
+    def is_pending(self) -> bool:
+        return self._on_drop.alive
+
     def __call__(self) -> None:
-        self._on_drop.detach()
+        if not self._on_drop.detach():
+            return
         try:
             self.guard.unlock()
         except KeysteadError as error:

@@ -20,7 +20,7 @@ public final class Mistakes {
         client.rwLock("dropped/rw").write().get();
         client.semaphore("dropped/permit", 2).acquire().get();
         client.election("dropped/election").campaign("a").get();
-        client.register("dropped/service", new Endpoint("10.0.0.1:80", "null")).get();
+        client.register("kept/service", new Endpoint("10.0.0.1:80", "null")).get();
         client.resolve("dropped/resolver").get();
         client.job("dropped/job", Duration.ofHours(1)).start().get();
         client.session().get();

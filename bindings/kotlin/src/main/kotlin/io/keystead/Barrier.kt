@@ -13,9 +13,10 @@ public class Barrier internal constructor(private val client: Client, public val
     public suspend fun release(): Boolean = request("Barrier.release").await { flag() }
 
     /**
-     * Waits until the barrier is open.
+     * Waits until the barrier is released, even if it is held again at once.
      *
-     * @param timeout how long to wait; zero only checks. After it the call fails with [ErrorKind.DEADLINE_EXCEEDED].
+     * @param timeout how long to wait; zero only checks. After it the call fails with [ErrorKind.DEADLINE_EXCEEDED], or with
+     * [ErrorKind.UNAVAILABLE] if the cluster did not respond.
      */
     public suspend fun wait(timeout: Duration = Duration.INFINITE): Unit = request("Barrier.wait").limit(timeout).done()
 

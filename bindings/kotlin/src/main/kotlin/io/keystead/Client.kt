@@ -254,9 +254,8 @@ public class Client private constructor(
         startRegistration(service, endpoint, ttl, check)
 
     private suspend fun startRegistration(service: String, endpoint: Endpoint, ttl: Duration, check: Check?): Registration {
-        val leak = connection.leak("the registration of \"$service\"", "The endpoint is withdrawn now.")
         val request = endpoint.write(request("Registry.register").text(service)).duration(ttl).flag(check != null)
-        val send = suspend { request.await { Registration(this, leak) } }
+        val send = suspend { request.await { Registration(this) } }
         return check?.attach(request, send) ?: send()
     }
 
@@ -265,7 +264,7 @@ public class Client private constructor(
 
     /** Follows the healthy endpoints of a service, with options such as `{ exact = true }`. */
     public suspend fun resolve(service: String, options: ResolveOptions.() -> Unit): Resolver {
-        val leak = connection.leak("the resolver of \"$service\"", "Its listeners and flows get no more changes.")
+        val leak = connection.leak("the resolver of \"$service\"", "It is closed now.")
         return ResolveOptions().apply(options).write(request("Registry.resolve").text(service)).await { Resolver(this, leak) }
     }
 

@@ -16,6 +16,7 @@ import kotlinx.coroutines.delay
 import kotlinx.coroutines.job
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
+import java.lang.ref.Reference
 import kotlin.time.Duration.Companion.seconds
 
 /** A held lock. Keep a reference to it: the lock of an unreachable guard is released, with a warning in the log. */
@@ -23,7 +24,7 @@ public open class Guard internal constructor(private val client: Client, reply: 
     private val handle = handleOfLock(reply.handle, leak)
     internal val place = leak.place
 
-    /** Set for a [Lock]; see [Holders]. */
+    /** Set for a [Lock] and an [RwLock]; see [Holders]. */
     internal var claim: Holders.Claim? = null
 
     /** The coroutine or the thread that runs a block, at whose end the lock is released. */
@@ -59,8 +60,12 @@ public open class Guard internal constructor(private val client: Client, reply: 
      */
     public fun check(): Unit = request("Guard.check").now { }
 
-    /** Waits until the lock is lost or released, and returns why. */
-    public suspend fun lost(): Loss = if (released) Loss.REVOKED else request("Guard.lost").limit(null).await { Loss.read(this) }
+    /** Waits until the lock is lost or released, and returns why. The wait counts as a reference to this guard. */
+    public suspend fun lost(): Loss = try {
+        if (released) Loss.REVOKED else request("Guard.lost").limit(null).await { Loss.read(this) }
+    } finally {
+        Reference.reachabilityFence(this)
+    }
 
     /**
      * Writes a key if the lock is still held, atomically. The other arguments are those of [Client.put].
@@ -93,9 +98,12 @@ public open class Guard internal constructor(private val client: Client, reply: 
      * @throws LockLostException if it had been lost before
      */
     public suspend fun unlock() {
-        val release = release() ?: return
+        end(lastRequest("Guard.release") ?: return)
+    }
+
+    internal suspend fun end(request: Request) {
         try {
-            release.released()
+            request.released()
         } finally {
             handle.close()
         }
@@ -104,7 +112,7 @@ public open class Guard internal constructor(private val client: Client, reply: 
     /** Releases the lock in the background. */
     override fun close() {
         // Closing the handle would not be enough while a call uses the lock.
-        release()?.let { Calls.start(it) {} }
+        lastRequest("Guard.release")?.let { Calls.start(it) {} }
         handle.close()
     }
 
@@ -117,8 +125,9 @@ public open class Guard internal constructor(private val client: Client, reply: 
         failure.retryable
     }
 
+    /** The request that ends the guard. Null if there has been one. */
     @Synchronized
-    private fun release(): Request? = if (released) null else request("Guard.release").also { released = true }
+    internal fun lastRequest(method: String): Request? = if (released) null else request(method).also { released = true }
 
     /**
      * Runs [body] and then releases the lock. If the lock is lost, [body] is cancelled.

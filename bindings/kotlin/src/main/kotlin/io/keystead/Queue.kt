@@ -1,10 +1,15 @@
 package io.keystead
 
+import io.keystead.internal.Connection
+import io.keystead.internal.Handle
+import io.keystead.internal.Reply
+import io.keystead.internal.Request
 import io.keystead.internal.await
 import io.keystead.internal.done
+import io.keystead.internal.now
 import kotlin.time.Duration
 
-/** A queue by name. Each item goes to one consumer. */
+/** A queue by name. Each item goes to one consumer at a time. */
 public class Queue internal constructor(private val client: Client, public val name: String) {
     /** Adds an item to the end of the queue. */
     public suspend fun enqueue(item: Bytes): Unit = request("Queue.enqueue").bytes(item).done()
@@ -13,15 +18,54 @@ public class Queue internal constructor(private val client: Client, public val n
     public suspend fun enqueue(item: String): Unit = enqueue(Bytes(item))
 
     /**
-     * Takes the first item, and waits for one if the queue is empty.
+     * Claims the first available item, and waits if there is none. This is at-least-once delivery: the item returns to the queue unless it
+     * is [acknowledged][ClaimedItem.ack]. [session] and [ttl] are those of [Client.lock].
      *
-     * A cancelled coroutine may lose the item that it is about to take; [timeout] loses none.
-     *
-     * @param timeout how long to wait; zero does not wait. After it the call fails with [ErrorKind.DEADLINE_EXCEEDED].
+     * @param timeout how long to wait; zero does not wait. After it the call fails with [ErrorKind.DEADLINE_EXCEEDED], or with
+     * [ErrorKind.UNAVAILABLE] if the cluster did not respond.
      */
-    public suspend fun dequeue(timeout: Duration = Duration.INFINITE): Bytes = request("Queue.dequeue").limit(timeout).await { bytes() }
+    public suspend fun claim(timeout: Duration = Duration.INFINITE, session: Session? = null, ttl: Duration? = null): ClaimedItem {
+        val leak = client.guardLeak("the claim on an item of the queue \"$name\"")
+        return Owner(session, ttl).write(request("Queue.claim")).limit(timeout).await { ClaimedItem(client, this, leak) }
+    }
+
+    /**
+     * Removes the first available item, and waits if there is none. The item is lost if this process dies before it has processed it: see
+     * [claim]. A cancelled coroutine loses no item.
+     *
+     * @param timeout as in [claim]. Prefer it to `withTimeout`, which may discard the result of a block that has returned.
+     */
+    public suspend fun dequeue(timeout: Duration = Duration.INFINITE): Bytes = delivery(timeout).use { it.accept() }
 
     override fun toString(): String = "Queue $name"
 
+    internal suspend fun delivery(timeout: Duration) = request("Queue.dequeue").limit(timeout).await { Delivery(this) }
+
     private fun request(method: String) = client.request(method).text(name)
+}
+
+/** A dequeued item on its way to the application. Closing it before [accept] returns the item to its queue. */
+internal class Delivery(reply: Reply) : AutoCloseable {
+    private val handle = Handle(reply.handle, "item")
+    val item = reply.bytes()
+
+    fun accept() = Request("Queue.accept").long(handle.get()).now { item }
+
+    override fun close() = handle.close()
+}
+
+/**
+ * An item that this consumer has claimed. It stays in the queue, hidden from other consumers, until [ack]. It returns to its place if the
+ * claim is lost, unlocked or closed before that.
+ */
+public class ClaimedItem internal constructor(client: Client, reply: Reply, leak: Connection.Leak) : Guard(client, reply, leak) {
+    /** The item, as it was enqueued. */
+    public val value: Bytes = request("Guard.item").now { bytes() }
+
+    /**
+     * Acknowledges the item, which removes it from the queue and ends the claim, even if the coroutine is cancelled.
+     *
+     * @throws LockLostException if the claim had ended before, so that another consumer may process the item too
+     */
+    public suspend fun ack(): Unit = end(lastRequest("Guard.ack") ?: throw LockLostException("it was released or acknowledged before"))
 }

@@ -1,6 +1,7 @@
 package io.keystead
 
 import io.keystead.internal.Connection
+import io.keystead.internal.Followed
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
@@ -31,9 +32,9 @@ public data class Endpoint @JvmOverloads constructor(val address: String, val me
     }
 }
 
-/** A registered endpoint. Keep a reference to it: an unreachable registration is withdrawn. */
-public class Registration internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
-    private val handle = Handle(reply.handle, "registration", leak::warn)
+/** A registered endpoint. It stays registered until it or its client is closed. */
+public class Registration internal constructor(reply: Reply) : AutoCloseable {
+    private val handle = Handle(reply.handle, "registration")
     private val states = MutableStateFlow(Request("Registration.state").long(reply.handle).now { RegistrationState.read(this) })
 
     /** The registration's key. */
@@ -51,7 +52,8 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
         }
 
     init {
-        follow(handle, reply.handle, states)
+        // The running call refers to this object, which therefore needs no other reference.
+        handle.follow(::next)
     }
 
     /** Removes the endpoint from the registry, even if the coroutine is cancelled. */
@@ -72,17 +74,14 @@ public class Registration internal constructor(reply: Reply, leak: Connection.Le
         states.value = RegistrationState.Withdrawn
     }
 
-    private companion object {
-        /** Must not refer to the registration, so that an unreachable one is withdrawn. */
-        fun follow(handle: Handle, registration: Long, states: MutableStateFlow<RegistrationState>) = handle.follow { reply ->
-            if (reply != null) {
-                // The only error is that the registration has ended.
-                val next = runCatching { reply.read { RegistrationState.read(this) } }.getOrDefault(RegistrationState.Withdrawn)
-                // A reply that crosses `close` must not undo it.
-                states.update { if (it == RegistrationState.Withdrawn) it else next }
-            }
-            Request("Registration.changed").long(registration).seen(states.value)
+    private fun next(reply: Reply?): Request? {
+        if (reply != null) {
+            // The only error is that the registration has ended.
+            val next = runCatching { reply.read { RegistrationState.read(this) } }.getOrDefault(RegistrationState.Withdrawn)
+            // A reply that crosses `close` must not undo it.
+            states.update { if (it == RegistrationState.Withdrawn) it else next }
         }
+        return Request("Registration.changed").long(handle.number).seen(states.value)
     }
 }
 
@@ -120,13 +119,20 @@ public enum class Pick {
     WEIGHTED,
 }
 
-/** The registered endpoints of a service, kept up to date. Keep a reference to it: an unreachable resolver ends. */
+/** The registered endpoints of a service, kept up to date. It ends when it is closed, or has no reference and no collector. */
 public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
     private val handle = Handle(reply.handle, "resolver", leak::warn)
-    private val found = MutableStateFlow(read(reply.handle))
+    private val found = MutableStateFlow(Found(read(reply.handle)))
 
-    /** All healthy endpoints, in the order of their keys. */
-    public val endpoints: StateFlow<List<Endpoint>> = found.asStateFlow()
+    /**
+     * All healthy endpoints, in the order of their keys. While [error] is set, these are the last known ones.
+     *
+     * Closing the resolver or its client cancels the collectors. An error that the resolver cannot recover from is thrown to them.
+     */
+    public val endpoints: StateFlow<List<Endpoint>> = Followed(handle, found, Found::end, Found::endpoints)
+
+    /** Why the endpoints may be stale, such as an outage or a missing permission. Null while they are current. The resolver retries. */
+    public val error: StateFlow<KeysteadException?> = Followed(handle, found, Found::end) { it.end ?: it.error }
 
     init {
         follow(handle, reply.handle, found)
@@ -144,26 +150,41 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
     /** Waits until the resolver knows every registration that finished before this call. */
     public suspend fun sync() {
         request("Resolver.sync").done()
-        found.value = read(handle.get())
+        found.update { it.copy(endpoints = read(handle.get())) }
     }
 
     /** Closes the resolver. */
     override fun close() {
         if (!handle.isClosed) request("Resolver.close").now { }
         handle.close()
+        found.update { it.copy(end = it.end ?: KeysteadException.closed("resolver")) }
     }
 
     private fun request(method: String) = Request(method).long(handle.get())
+
+    /** [cause] identifies [error] for the native library. */
+    private data class Found(
+        val endpoints: List<Endpoint>,
+        val error: KeysteadException? = null,
+        val cause: String? = null,
+        val end: KeysteadException? = null,
+    )
 
     private companion object {
         fun read(resolver: Long) = Request("Resolver.endpoints").long(resolver).now { list { Endpoint.read(this) } }
 
         /** Must not refer to the resolver, so that an unreachable one is closed. */
-        fun follow(handle: Handle, resolver: Long, found: MutableStateFlow<List<Endpoint>>) = handle.follow { reply ->
-            // It fails when the resolver has ended.
-            val next = runCatching { reply?.read { list { Endpoint.read(this) } } }
-            next.getOrNull()?.let { found.value = it }
-            if (next.isFailure) null else Request("Resolver.changed").long(resolver).list(found.value) { it.write(this) }
+        fun follow(handle: Handle, resolver: Long, found: MutableStateFlow<Found>) = handle.follow { reply ->
+            if (reply?.failed == true) {
+                val end = reply.error()
+                found.update { it.copy(end = it.end ?: end) }
+            } else if (reply != null) {
+                val next = with(reply) { Found(list { Endpoint.read(this) }, optional { error() }, optional { text() }) }
+                found.update { next.copy(error = if (next.cause == it.cause) it.error else next.error, end = it.end) }
+            }
+            found.value.takeIf { it.end == null }?.let { seen ->
+                Request("Resolver.update").long(resolver).list(seen.endpoints) { it.write(this) }.optional(seen.cause) { text(it) }
+            }
         }
     }
 }

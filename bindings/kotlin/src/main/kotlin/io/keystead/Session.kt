@@ -1,6 +1,7 @@
 package io.keystead
 
 import io.keystead.internal.Connection
+import io.keystead.internal.Followed
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
@@ -9,7 +10,6 @@ import io.keystead.internal.now
 import io.keystead.internal.released
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.StateFlow
-import kotlinx.coroutines.flow.asStateFlow
 import kotlinx.coroutines.flow.filterIsInstance
 import kotlinx.coroutines.flow.first
 import kotlin.time.Duration
@@ -71,8 +71,8 @@ public class Session internal constructor(reply: Reply, leak: Connection.Leak) :
     /** The TTL that the server granted. */
     public val ttl: Duration = reply.duration()
 
-    /** Whether the session is valid. */
-    public val state: StateFlow<SessionState> = states.asStateFlow()
+    /** Whether the session is valid. The flow and its collectors count as references to the session. */
+    public val state: StateFlow<SessionState> = Followed(handle, states) { it }
 
     /** How long the session stays valid if no further renewal succeeds. */
     public val remaining: Duration get() = request("Session.remaining").now { duration() }
@@ -89,7 +89,7 @@ public class Session internal constructor(reply: Reply, leak: Connection.Leak) :
         request("Session.put").bytes(key).bytes(value).await { PutResult.read(this) }
 
     /** Waits until the session is lost or closed, and returns why. */
-    public suspend fun lost(): Loss = states.filterIsInstance<SessionState.Lost>().first().cause
+    public suspend fun lost(): Loss = state.filterIsInstance<SessionState.Lost>().first().cause
 
     /** Closes the session and deletes the keys that are attached to it. */
     public suspend fun shutdown() {

@@ -52,8 +52,10 @@ public class Stm private constructor(private val run: Handle) {
             while (true) {
                 val begun = Request("Stm.begin").long(runs.get()).await { handle }
                 Handle(begun, "transaction").use { run ->
-                    val result = Stm(run).body()
-                    if (Request("StmRun.commit").long(run.get()).await { flag() }) return result
+                    val result = runCatching { Stm(run).body() }
+                    // After a compaction has made a read fail, the commit fails too, and counts the attempt.
+                    if (result.isFailure && !Request("StmRun.isOutdated").long(run.get()).now { flag() }) result.getOrThrow()
+                    if (Request("StmRun.commit").long(run.get()).await { flag() }) return result.getOrThrow()
                 }
             }
             @Suppress("UNREACHABLE_CODE")

@@ -1,17 +1,20 @@
 package io.keystead
 
+import io.keystead.internal.Abandonable
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.now
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.flow.Flow
-import kotlinx.coroutines.flow.flow
+import kotlinx.coroutines.flow.FlowCollector
 import kotlinx.coroutines.flow.transform
 import kotlinx.coroutines.future.await
 import kotlinx.coroutines.sync.Mutex
 import kotlinx.coroutines.sync.withLock
-import java.util.concurrent.CompletableFuture
+import java.util.concurrent.ConcurrentLinkedQueue
 import kotlin.time.Duration
 
 /** What a watch does when the history that it needs is gone. */
@@ -166,22 +169,29 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
     /** The last batch, if it was for a future. */
     private var offer: Offer? = null
 
+    /** The rest of the batch that [events] emits. It outlives a collector that ends early. */
+    private val unread = ConcurrentLinkedQueue<WatchEvent>()
+
     /** Waits for events and returns all that have arrived. Empty when the watch was closed. A cancelled coroutine loses no event. */
     public suspend fun nextBatch(): List<WatchEvent> = batchFor(null)
 
     /** The next events, with which the caller must complete [future]. If that has ended in another way, the next reader gets them. */
-    internal suspend fun batchFor(future: CompletableFuture<List<WatchEvent>>?): List<WatchEvent> = reading.withLock {
-        val batch = offer?.refused()?.takeUnless { handle.isClosed } ?: read()
+    internal suspend fun batchFor(future: Abandonable<List<WatchEvent>>?): List<WatchEvent> = reading.withLock {
+        val batch = offer?.refused()?.takeUnless { handle.isClosed } ?: takeUnread() ?: read()
         offer = future?.let { Offer(batch, it) }
         batch.getOrThrow()
     }
 
-    /** The next events, until the watch is closed or has failed. */
-    public fun events(): Flow<WatchEvent> = flow {
-        do {
-            val batch = nextBatch()
-            batch.forEach { emit(it) }
-        } while (batch.isNotEmpty())
+    /** The next events, until the watch is closed or has failed. If a collector ends early, the next one continues where it stopped. */
+    public fun events(): Flow<WatchEvent> = object : Flow<WatchEvent> {
+        // The `emit` of the `flow` builder would drop an event if the coroutine is cancelled at that moment.
+        override suspend fun collect(collector: FlowCollector<WatchEvent>) {
+            while (unread.isNotEmpty() || unread.addAll(nextBatch())) {
+                currentCoroutineContext().ensureActive()
+                if (handle.isClosed) return
+                unread.poll()?.let { collector.emit(it) }
+            }
+        }
     }
 
     /** How far the watch is behind the server. */
@@ -190,8 +200,11 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
     /** Cancels the watch and drops the events that were not read. */
     override fun close() {
         handle.close()
+        unread.clear()
         next?.complete(null)
     }
+
+    private fun takeUnread() = generateSequence { unread.poll() }.toList().takeIf { it.isNotEmpty() }?.let { Result.success(it) }
 
     private suspend fun read(): Result<List<WatchEvent>> {
         val reply = (next ?: start()).await()
@@ -207,10 +220,10 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
         return reply
     }
 
-    private class Offer(val batch: Result<List<WatchEvent>>, val future: CompletableFuture<List<WatchEvent>>) {
+    private class Offer(val batch: Result<List<WatchEvent>>, val future: Abandonable<List<WatchEvent>>) {
         /** Waits until the future has ended, and returns the events or the watch's error unless it has ended with them. */
         suspend fun refused(): Result<List<WatchEvent>>? {
-            val isTaken = future.handle { events, error -> events === batch.getOrNull() && error === batch.exceptionOrNull() }
+            val isTaken = future.onEnd { events, error -> events === batch.getOrNull() && error === batch.exceptionOrNull() }
             return if (isTaken.await()) null else batch
         }
     }

@@ -86,7 +86,7 @@ class WarningsTest {
     void a_result_that_is_not_kept_is_reported_with_its_place(Client client) throws Exception {
         client.lock("kept").lock().get().unlock().get();
         Mistakes.keepNothing(client);
-        for (var name : List.of("lock", "try", "rw", "permit", "election", "service", "resolver", "job")) {
+        for (var name : List.of("lock", "try", "rw", "permit", "election", "resolver", "job")) {
             var warning = awaitRecord("\"dropped/" + name + "\", which it acquired at host.Mistakes.keepNothing(Mistakes.java:");
             assertEquals(Level.WARNING, warning.getLevel());
             assertTrue(warning.getThrown().getStackTrace().length > 0);
@@ -94,6 +94,7 @@ class WarningsTest {
         awaitRecord("a session, which it acquired at host.Mistakes.keepNothing");
         assertEquals(List.of(), logged("\"kept\""));
         while (!client.locks("dropped/").get().isEmpty()) Thread.sleep(10);
+        assertEquals(1, client.services("kept/").get().get(0).getHealthy().size());
     }
 
     @Test

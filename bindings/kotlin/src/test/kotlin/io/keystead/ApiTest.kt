@@ -38,6 +38,15 @@ class ApiTest {
         assertEquals(true, entries.size > 100)
     }
 
+    @ParameterizedTest
+    @ValueSource(strings = ["io.keystead", "io.keystead.async"])
+    fun each_long_lived_object_can_be_closed(packageName: String) {
+        val listed = Path.of("../api.toml").readLines().filter { " = { close = " in it }.map { it.substringBefore(' ') }
+        val nouns = listed intersect entries.map { it.noun }.toSet()
+        assertEquals(emptyList<String>(), nouns.filterNot { AutoCloseable::class.java.isAssignableFrom(Class.forName("$packageName.$it")) })
+        assertEquals(true, nouns.size > 5)
+    }
+
     /** Java cannot call suspending functions, nor collect a [Flow]. */
     @Test
     fun whatever_waits_has_a_twin_with_a_future_for_java() {

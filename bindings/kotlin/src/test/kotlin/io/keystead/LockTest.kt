@@ -408,4 +408,40 @@ class LockTest(kind: Kind) : Scenarios(kind) {
         assertEquals("2", "${queue.dequeue()}")
         failure(ErrorKind.DEADLINE_EXCEEDED) { queue.dequeue(50.milliseconds) }
     }
+
+    @Test
+    fun a_claimed_item_returns_unless_it_is_acknowledged() = scenario {
+        client.queue("q").enqueue("1")
+        val first = client.queue("q").claim()
+        first.hold { failure(ErrorKind.DEADLINE_EXCEEDED) { other.queue("q").claim(0.seconds) } }
+        val second = io.keystead.async.Client(other).queue("q").claim().get()
+        assertEquals("1", "${second.value}")
+        failure(ErrorKind.LOCK_LOST) { first.ack() }
+        second.ack().get()
+        failure(ErrorKind.DEADLINE_EXCEEDED) { client.queue("q").dequeue(0.seconds) }
+    }
+
+    @Test
+    fun a_cancelled_dequeue_loses_no_item() = scenario {
+        val queue = client.queue("q")
+        val futures = io.keystead.async.Client(client).queue("q")
+        for (micros in 0L..20_000 step 1000) {
+            queue.enqueue("$micros")
+            val taking = futures.dequeue()
+            java.util.concurrent.locks.LockSupport.parkNanos(micros * 1000)
+            assertEquals("$micros", "${if (taking.cancel(true)) queue.dequeue() else taking.get()}")
+        }
+    }
+
+    @Test
+    fun a_nested_read_behind_a_writer_fails() = scenario {
+        val writer = client.rwLock("x").read().hold {
+            client.rwLock("x").read().unlock()
+            val writer = this@scenario.async { other.rwLock("x").write() }
+            until { client.locks("x").single().waiters.isNotEmpty() }
+            failure(ErrorKind.FAILED_PRECONDITION) { client.rwLock("x").read() }
+            writer
+        }
+        writer.await().unlock()
+    }
 }

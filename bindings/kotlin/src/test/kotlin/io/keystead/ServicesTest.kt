@@ -2,6 +2,7 @@ package io.keystead
 
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.produceIn
+import kotlinx.coroutines.launch
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertThrows
@@ -10,6 +11,8 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.io.TempDir
 import java.nio.file.Files
 import java.nio.file.Path
+import java.util.concurrent.TimeUnit.MILLISECONDS
+import java.util.concurrent.TimeoutException
 import kotlin.time.Duration.Companion.seconds
 
 class ServicesTest(kind: Kind) : Scenarios(kind) {
@@ -132,5 +135,38 @@ class ServicesTest(kind: Kind) : Scenarios(kind) {
         failure(ErrorKind.PERMISSION_DENIED) { alice.get("open/k") }
         root.auth.changePassword("alice", "other")
         root.auth.disable()
+    }
+
+    @Test
+    fun closing_an_object_ends_its_waits() = scenario {
+        val resolver = client.resolve("svc")
+        val cache = client.cache(Keys.prefix("cfg/"))
+        assertNull(resolver.error.value ?: cache.error)
+        val collecting = launch { resolver.endpoints.collect { resolver.close() } }
+        collecting.join()
+        cache.close()
+        assertEquals(listOf(ErrorKind.CLOSED, ErrorKind.CLOSED), listOf(resolver.error.value?.kind, cache.error?.kind))
+    }
+
+    @Test
+    fun a_reader_that_gives_up_loses_no_event() = scenario {
+        val watch = client.openWatch(Keys.one("k")).closing()
+        val futures = io.keystead.async.Watch(watch)
+        repeat(3) { assertThrows(TimeoutException::class.java) { futures.nextBatch().get(1, MILLISECONDS) } }
+        val first = client.put("k", "").revision
+        assertEquals(first, (futures.nextBatch().get().single() as WatchEvent.Changes).revision)
+        val revisions = List(3) { client.put("k", "").revision }
+        assertEquals(revisions, List(3) { (watch.events().first() as WatchEvent.Changes).revision })
+    }
+
+    @Test
+    fun a_transaction_runs_again_after_a_compaction() = scenario {
+        var runs = 0
+        client.stm {
+            get("a")
+            if (++runs == 1) other.compact(List(2) { other.put("c", "").revision }.last())
+            get("b")
+        }
+        assertEquals(2, runs)
     }
 }

@@ -5,12 +5,16 @@ import io.keystead.CacheEvent
 import io.keystead.CacheView
 import io.keystead.KeyValue
 import io.keystead.Keys
+import io.keystead.KeysteadException
 import io.keystead.Revision
 import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
 
 /** A copy of a key range in this process, which a watch keeps up to date. Reading it costs no request. */
 public class Cache internal constructor(private val cache: io.keystead.Cache) : AutoCloseable {
+    /** Why the keys may be stale, such as an outage or a missing permission. Null while they are current. The cache retries by itself. */
+    public val error: KeysteadException? get() = cache.error
+
     /** The number of keys. */
     public val size: Int get() = cache.size
 

@@ -3,9 +3,12 @@ package io.keystead.async
 import io.keystead.internal.Callbacks
 import io.keystead.internal.Log
 import io.keystead.internal.Place
+import io.keystead.internal.SourceClosed
 import io.keystead.internal.loggingEnd
 import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.catch
+import kotlinx.coroutines.flow.transformWhile
 import kotlinx.coroutines.future.future
 import kotlinx.coroutines.launch
 import java.time.Duration
@@ -18,12 +21,18 @@ import kotlin.time.toKotlinDuration
 internal fun <T> future(call: suspend () -> T): CompletableFuture<T> = Callbacks.future(start = CoroutineStart.UNDISPATCHED) { call() }
 
 /** Starts a call that takes [what] for the application; see [Acquiring]. */
-internal fun <T> acquiring(what: String, call: suspend () -> T): CompletableFuture<T> {
+internal fun <T> acquiring(what: String, call: suspend () -> T): CompletableFuture<T> = delivering(what) { future ->
+    val result = call()
+    if (!future.deliver(result)) (result as? AutoCloseable)?.close()
+}
+
+/** Like [acquiring], for a call that delivers its result itself. */
+internal fun <T> delivering(what: String, call: suspend (Acquiring<T>) -> Unit): CompletableFuture<T> {
     val result = Acquiring<T>(Place(what))
     val job = Callbacks.launch(start = CoroutineStart.UNDISPATCHED) {
-        runCatching { call() }.onSuccess(result::deliver).onFailure { result.completeExceptionally(it) }
+        runCatching { call(result) }.onFailure { result.completeExceptionally(it) }
     }
-    result.onEnd { job.cancel() }
+    result.onEnd { _, _ -> job.cancel() }
     return result
 }
 
@@ -47,7 +56,7 @@ internal fun <T> Flow<T>.each(listener: Consumer<in T>): CompletableFuture<Void?
     val place = Place("the subscription")
     return dispatched {
         loggingEnd(place) {
-            collect { element ->
+            catch { if (it !is SourceClosed) throw it }.collect { element ->
                 try {
                     listener.accept(element)
                 } catch (failure: Exception) {
@@ -56,6 +65,12 @@ internal fun <T> Flow<T>.each(listener: Consumer<in T>): CompletableFuture<Void?
             }
         }
     }
+}
+
+/** The elements up to and including the first for which [isLast] is true. */
+internal fun <T> Flow<T>.upTo(isLast: (T) -> Boolean): Flow<T> = transformWhile {
+    emit(it)
+    !isLast(it)
 }
 
 /** A time limit. Null means none. */

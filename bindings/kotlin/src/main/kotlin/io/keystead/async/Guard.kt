@@ -55,6 +55,6 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
 
     // From here on, bindings/generate writes the code.
 
-    /** Waits until the lock is lost or released, and returns why. */
+    /** Waits until the lock is lost or released, and returns why. The wait counts as a reference to this guard. */
     public fun lost(): CompletableFuture<Loss> = future { guard.lost() }
 }

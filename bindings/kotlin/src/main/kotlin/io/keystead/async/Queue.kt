@@ -4,10 +4,12 @@ import io.keystead.Bytes
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 
-/** A queue by name. Each item goes to one consumer. */
+/** A queue by name. Each item goes to one consumer at a time. */
 public class Queue internal constructor(private val queue: io.keystead.Queue) {
     /** The queue's name. */
     public val name: String get() = queue.name
+
+    private val what get() = "an item of the queue \"$name\""
 
     /** Adds an item to the end of the queue. */
     public fun enqueue(item: Bytes): CompletableFuture<Void?> = done { queue.enqueue(item) }
@@ -16,12 +18,34 @@ public class Queue internal constructor(private val queue: io.keystead.Queue) {
     public fun enqueue(item: String): CompletableFuture<Void?> = enqueue(Bytes(item))
 
     /**
-     * Takes the first item, and waits for one if the queue is empty. A cancelled future may lose the item that it is about to take; [timeout]
-     * loses none.
+     * Claims the first available item, and waits if there is none. This is at-least-once delivery: the item returns to the queue unless it
+     * is [acknowledged][ClaimedItem.ack].
      *
-     * @param timeout how long to wait; zero does not wait. After it the future fails with [io.keystead.ErrorKind.DEADLINE_EXCEEDED].
+     * @param timeout how long to wait; zero does not wait. After it the future fails with [io.keystead.ErrorKind.DEADLINE_EXCEEDED], or
+     * with [io.keystead.ErrorKind.UNAVAILABLE] if the cluster did not respond.
      */
     @JvmOverloads
-    public fun dequeue(timeout: Duration? = null): CompletableFuture<Bytes> =
-        acquiring("an item of the queue \"$name\"") { queue.dequeue(timeout.limit()) }
+    public fun claim(timeout: Duration? = null, owner: Owner = Owner.SHARED): CompletableFuture<ClaimedItem> =
+        acquiring(what) { ClaimedItem(queue.claim(timeout.limit(), owner.session, owner.ttl)) }
+
+    /**
+     * Removes the first available item, and waits if there is none. The item is lost if this process dies before it has processed it: see
+     * [claim], also for [timeout]. Cancelling the future loses no item.
+     */
+    @JvmOverloads
+    public fun dequeue(timeout: Duration? = null): CompletableFuture<Bytes> = delivering(what) { future ->
+        queue.delivery(timeout.limit()).use { if (future.deliver(it.item)) it.accept() }
+    }
+}
+
+/**
+ * An item that this consumer has claimed. It stays in the queue, hidden from other consumers, until [ack]. It returns to its place if the
+ * claim is lost, unlocked or closed before that.
+ */
+public class ClaimedItem internal constructor(private val item: io.keystead.ClaimedItem) : Guard(item) {
+    /** The item, as it was enqueued. */
+    public val value: Bytes get() = item.value
+
+    /** Removes the item from the queue and ends the claim. Fails with [io.keystead.LockLostException] if the claim had ended before. */
+    public fun ack(): CompletableFuture<Void?> = done { item.ack() }
 }

@@ -3,6 +3,7 @@ package io.keystead.async
 import io.keystead.Bytes
 import io.keystead.CheckFailure
 import io.keystead.Endpoint
+import io.keystead.KeysteadException
 import io.keystead.Pick
 import io.keystead.RegistrationState
 import java.time.Duration
@@ -10,7 +11,7 @@ import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
 import kotlin.time.toKotlinDuration
 
-/** A registered endpoint. Keep a reference to it: an unreachable registration is withdrawn. */
+/** A registered endpoint. It stays registered until it or its client is closed. */
 public class Registration internal constructor(private val registration: io.keystead.Registration) : AutoCloseable {
     /** The registration's key. */
     public val key: Bytes get() = registration.key
@@ -21,8 +22,9 @@ public class Registration internal constructor(private val registration: io.keys
     /** Why the check fails. Null while the endpoint counts as healthy, and once it is withdrawn. It changes shortly before [state]. */
     public val failure: CheckFailure? get() = registration.failure
 
-    /** Passes the state and its changes to [listener], until the future is cancelled. */
-    public fun follow(listener: Consumer<RegistrationState>): CompletableFuture<Void?> = registration.state.each(listener)
+    /** Passes the state and its changes to [listener], until the registration is withdrawn or the future is cancelled. */
+    public fun follow(listener: Consumer<RegistrationState>): CompletableFuture<Void?> =
+        registration.state.upTo { it == RegistrationState.Withdrawn }.each(listener)
 
     /** Removes the endpoint from the registry. */
     public fun withdraw(): CompletableFuture<Void?> = done { registration.withdraw() }
@@ -34,13 +36,22 @@ public class Registration internal constructor(private val registration: io.keys
     override fun close(): Unit = registration.close()
 }
 
-/** The registered endpoints of a service, kept up to date. Keep a reference to it: an unreachable resolver ends. */
+/** The registered endpoints of a service, kept up to date. It ends when it is closed, or has no reference and no listener. */
 public class Resolver internal constructor(private val resolver: io.keystead.Resolver) : AutoCloseable {
     /** All healthy endpoints, in the order of their keys. */
     public val endpoints: List<Endpoint> get() = resolver.endpoints.value
 
-    /** Passes the endpoints and their changes to [listener], until the future is cancelled. */
+    /** Why the endpoints may be stale, such as an outage or a missing permission. Null while they are current. The resolver retries. */
+    public val error: KeysteadException? get() = resolver.error.value
+
+    /**
+     * Passes the endpoints and their changes to [listener], until the resolver is closed or the future is cancelled. The future fails if an
+     * error ends the resolver.
+     */
     public fun follow(listener: Consumer<List<Endpoint>>): CompletableFuture<Void?> = resolver.endpoints.each(listener)
+
+    /** Passes [error] and its changes to [listener], as [follow] does with the endpoints. Null means that they are current. */
+    public fun followError(listener: Consumer<KeysteadException?>): CompletableFuture<Void?> = resolver.error.each(listener)
 
     /** The next endpoint in turn, or any one with [random]. Null if none is registered. */
     @JvmOverloads

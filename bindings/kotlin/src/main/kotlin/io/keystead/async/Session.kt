@@ -23,8 +23,9 @@ public class Session internal constructor(internal val session: io.keystead.Sess
     /** How long the session stays valid if no further renewal succeeds. */
     public val remaining: Duration get() = session.remaining.toJavaDuration()
 
-    /** Passes the state and its changes to [listener], until the future is cancelled. */
-    public fun follow(listener: Consumer<SessionState>): CompletableFuture<Void?> = session.state.each(listener)
+    /** Passes the state and its changes to [listener], until the session has ended or the future is cancelled. */
+    public fun follow(listener: Consumer<SessionState>): CompletableFuture<Void?> =
+        session.state.upTo { it is SessionState.Lost }.each(listener)
 
     /** Writes a key that is deleted when the session ends. */
     public fun put(key: String, value: String): CompletableFuture<PutResult> = put(Bytes(key), Bytes(value))

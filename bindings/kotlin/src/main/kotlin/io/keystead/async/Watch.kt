@@ -1,6 +1,7 @@
 package io.keystead.async
 
 import io.keystead.WatchEvent
+import io.keystead.internal.Abandonable
 import io.keystead.internal.Callbacks
 import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.launch
@@ -11,16 +12,30 @@ import kotlin.time.toJavaDuration
 
 /** A running watch. Each event goes to one reader. Keep a reference to it: an unreachable watch ends. */
 public class Watch internal constructor(private val watch: io.keystead.Watch) : AutoCloseable {
+    /** The futures on which a `get` gave up, oldest first. */
+    private val abandoned = LinkedHashSet<Batch>()
+
+    private inner class Batch : Abandonable<List<WatchEvent>>() {
+        override fun onGiveUp() {
+            synchronized(abandoned) { abandoned += this }
+        }
+    }
+
     /**
      * Waits for events and returns all that have arrived. Empty when the watch was closed. `cancel` or `orTimeout` on this future loses
-     * no event. A `get` that times out does not end it, so wait for the same future again.
+     * no event. Neither does a `get` that times out or is interrupted: the next call returns the same future, unless it has been read.
      */
-    public fun nextBatch(): CompletableFuture<List<WatchEvent>> {
-        val result = CompletableFuture<List<WatchEvent>>()
+    public fun nextBatch(): CompletableFuture<List<WatchEvent>> = synchronized(abandoned) {
+        abandoned.removeIf { !it.isAbandoned || it.isCancelled }
+        abandoned.firstOrNull()?.also { abandoned -= it }
+    } ?: newBatch()
+
+    private fun newBatch(): Batch {
+        val result = Batch()
         val reader = Callbacks.launch(start = CoroutineStart.UNDISPATCHED) {
             runCatching { watch.batchFor(result) }.fold(result::complete, result::completeExceptionally)
         }
-        result.whenComplete { _, _ -> reader.cancel() }
+        result.onEnd { _, _ -> reader.cancel() }
         return result
     }
 

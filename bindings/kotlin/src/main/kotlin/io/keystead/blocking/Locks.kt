@@ -35,17 +35,17 @@ public class RwLock internal constructor(private val lock: io.keystead.RwLock) {
 
     /** Waits for the lock and takes it for reading, which other readers may do at the same time. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun read(timeout: Duration? = null): Guard = Guard(blocking { lock.read(timeout.limit()) })
+    public fun read(timeout: Duration? = null): Guard = Guard(blocking { lock.readAs(Thread.currentThread(), timeout.limit()) })
 
     /** Takes the lock for reading if no writer holds it. Null otherwise. */
-    public fun tryRead(): Guard? = blocking { lock.tryRead() }?.let(::Guard)
+    public fun tryRead(): Guard? = blocking { lock.tryReadAs(Thread.currentThread()) }?.let(::Guard)
 
     /** Waits for the lock and takes it for writing. [timeout] is that of [Lock.lock]. */
     @JvmOverloads
-    public fun write(timeout: Duration? = null): Guard = Guard(blocking { lock.write(timeout.limit()) })
+    public fun write(timeout: Duration? = null): Guard = Guard(blocking { lock.writeAs(Thread.currentThread(), timeout.limit()) })
 
     /** Takes the lock for writing if it is free. Null otherwise. */
-    public fun tryWrite(): Guard? = blocking { lock.tryWrite() }?.let(::Guard)
+    public fun tryWrite(): Guard? = blocking { lock.tryWriteAs(Thread.currentThread()) }?.let(::Guard)
 }
 
 /** A semaphore by name. */

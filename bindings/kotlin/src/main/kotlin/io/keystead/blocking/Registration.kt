@@ -8,7 +8,7 @@ import io.keystead.RegistrationState
 import java.time.Duration
 import kotlin.time.toKotlinDuration
 
-/** A registered endpoint. Keep a reference to it: an unreachable registration is withdrawn. */
+/** A registered endpoint. It stays registered until it or its client is closed. */
 public class Registration internal constructor(private val registration: io.keystead.Registration) : AutoCloseable {
     /** The registration's key. */
     public val key: Bytes get() = registration.key

@@ -5,6 +5,7 @@ import io.grpc.NameResolver
 import io.grpc.Status
 import io.keystead.Client
 import io.keystead.Endpoint
+import io.keystead.ErrorKind
 import io.keystead.KeysteadException
 import io.keystead.Resolver
 import io.keystead.internal.Callbacks
@@ -16,12 +17,14 @@ import kotlinx.coroutines.launch
 import java.net.InetAddress
 import java.net.InetSocketAddress
 import java.net.UnknownHostException
+import java.util.concurrent.atomic.AtomicBoolean
 
 /** Gives one gRPC channel the healthy endpoints of a service, whenever they change. */
 internal class RegistryNameResolver(private val client: Client, private val service: String, private val tags: List<String>) :
     NameResolver() {
     /** Has an element if the endpoints have changed or gRPC has asked again. gRPC does that with a backoff after each error. */
     private val due = Channel<Unit>(Channel.CONFLATED)
+    private val isAsked = AtomicBoolean()
     private var job: Job? = null
 
     /** The addresses that were of no use at the last look. Each causes one warning. */
@@ -38,7 +41,7 @@ internal class RegistryNameResolver(private val client: Client, private val serv
                         tags = this@RegistryNameResolver.tags
                     }.use { follow(it, listener) }
                 } catch (failure: KeysteadException) {
-                    listener.onError(unavailable("cannot be resolved: ${failure.message}").withCause(failure))
+                    listener.onError(unresolved(failure))
                     due.receive()
                 }
             }
@@ -46,6 +49,7 @@ internal class RegistryNameResolver(private val client: Client, private val serv
     }
 
     override fun refresh() {
+        isAsked.set(true)
         due.trySend(Unit)
     }
 
@@ -54,16 +58,27 @@ internal class RegistryNameResolver(private val client: Client, private val serv
     }
 
     private suspend fun follow(resolver: Resolver, listener: Listener2) = coroutineScope {
-        launch { resolver.endpoints.collect { refresh() } }
+        launch { resolver.endpoints.collect { due.trySend(Unit) } }
+        launch { resolver.error.collect { due.trySend(Unit) } }
         var known = emptyList<EquivalentAddressGroup>()
         while (true) {
             due.receive()
+            val error = resolver.error.value
+            if (error?.kind == ErrorKind.CLOSED) throw error
             val servers = servers(resolver.endpoints.value)
+            // An error makes some load balancers drop working connections. So the last known servers stay in use during an outage, and
+            // during a refusal until gRPC asks for others.
+            val isRefused = isAsked.getAndSet(false) && error?.kind in REFUSALS
+            val failure = when {
+                error != null && (isRefused || servers.isEmpty()) -> unresolved(error)
+                servers.isEmpty() -> unavailable("has no healthy endpoint with a usable address")
+                else -> null
+            }
             when {
-                servers.isEmpty() -> listener.onError(unavailable("has no healthy endpoint with a usable address"))
+                failure != null -> listener.onError(failure)
                 servers != known -> listener.onResult(result(servers))
             }
-            known = servers
+            known = if (failure == null) servers else emptyList()
         }
     }
 
@@ -78,8 +93,12 @@ internal class RegistryNameResolver(private val client: Client, private val serv
         return usable.map { EquivalentAddressGroup(it.second) }
     }
 
+    private fun unresolved(cause: KeysteadException) = unavailable("cannot be resolved: ${cause.message}").withCause(cause)
+
     private fun unavailable(why: String) = Status.UNAVAILABLE.withDescription("the service \"$service\" $why")
 }
+
+private val REFUSALS = setOf(ErrorKind.PERMISSION_DENIED, ErrorKind.UNAUTHENTICATED)
 
 private fun socketAddresses(address: String): List<InetSocketAddress> {
     val host = address.substringBeforeLast(':', "").ifEmpty { return emptyList() }

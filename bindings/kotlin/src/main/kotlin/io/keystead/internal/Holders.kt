@@ -14,6 +14,9 @@ internal class Holders {
     /** Only its guard refers to a claim, so an entry goes when the guard does. */
     private val guards = Collections.synchronizedMap(WeakHashMap<Claim, WeakReference<Guard>>())
 
+    /** The guards of reader-writer locks, of which one name can have many. */
+    private val shared = Collections.newSetFromMap(WeakHashMap<Guard, Boolean>())
+
     /** The lock [name] was taken by [taker]. Claims of one name are equal. */
     data class Claim(val name: String) {
         var taker: Any? = null
@@ -29,12 +32,23 @@ internal class Holders {
         }
     }
 
-    /** The guard of this lock that [caller] took, or in whose block it runs. */
-    @OptIn(ExperimentalCoroutinesApi::class)
-    fun guardOf(name: String, caller: Any?): Guard? = guards[Claim(name)]?.get()?.takeIf { guard ->
-        val enclosing = generateSequence(caller) { (it as? Job)?.parent }
-        caller != null && (caller === guard.claim?.taker || guard.block in enclosing) && guard.held
+    fun addShared(name: String, guard: Guard, caller: Any?) {
+        guard.claim = Claim(name).apply { taker = caller }
+        synchronized(shared) { shared += guard }
     }
+
+    /** The guard of this lock that [caller] took, or in whose block it runs. */
+    fun guardOf(name: String, caller: Any?): Guard? = guards[Claim(name)]?.get()?.takeIf { it.isHeldBy(caller) }
+
+    /** Like [guardOf], for a reader-writer lock. */
+    fun sharedGuardOf(name: String, caller: Any?): Guard? = synchronized(shared) {
+        shared.removeIf { it.released }
+        shared.find { it.claim?.name == name && it.isHeldBy(caller) }
+    }
+
+    @OptIn(ExperimentalCoroutinesApi::class)
+    private fun Guard.isHeldBy(caller: Any?) =
+        caller != null && (caller === claim?.taker || block in generateSequence(caller) { (it as? Job)?.parent }) && held
 }
 
 /**

@@ -29,7 +29,7 @@ class RegistrationTest {
         var builder = Applications.of(server, SERVICE, "server.address=::1", "local.server.port=8080", "keystead.registration.drain=0")
                 .properties("keystead.registration.zone=a\"", "keystead.registration.weight=3", "keystead.registration.metadata.v=1");
         try (var application = builder.run(); var resolver = client.resolve("services/api")) {
-            var metadata = "{\"v\":\"1\",\"weight\":3.0,\"zone\":\"a\\\"\"}";
+            var metadata = "{\"v\":\"1\",\"zone\":\"a\\\"\",\"weight\":3.0}";
             assertEquals(List.of(new Endpoint("[::1]:8080", metadata)), resolver.getEndpoints());
             AvailabilityChangeEvent.publish(application, ReadinessState.REFUSING_TRAFFIC);
             until(() -> resolver.getEndpoints().isEmpty());

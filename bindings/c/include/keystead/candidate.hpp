@@ -1,0 +1,216 @@
+// Candidates that run a function while they lead, and then campaign again.
+#pragma once
+
+#include <keystead/leadership.hpp>
+
+#include <unistd.h>
+#include <condition_variable>
+#include <cstdio>
+#include <functional>
+#include <mutex>
+#include <thread>
+
+namespace keystead {
+
+namespace detail {
+
+class Campaigns;
+
+/// What a candidate's thread shares with the callbacks of its calls and with its owner. The mutex guards all fields.
+struct Candidacy {
+    std::mutex mutex;
+    std::condition_variable changed;
+    bool closed = false;
+    bool active = true;
+    /// The leadership, from the election until the resignation.
+    std::optional<Leadership> leadership;
+    bool lost = false;
+    /// Why the running campaign has failed.
+    std::optional<Error> refusal;
+    std::optional<Error> error;
+
+    template <class Change>
+    void change(Change apply) {
+        const std::lock_guard<std::mutex> lock(mutex);
+        apply();
+        changed.notify_all();
+    }
+
+    template <class Condition>
+    bool wait(Condition holds, std::optional<std::chrono::milliseconds> limit = std::nullopt) {
+        std::unique_lock<std::mutex> lock(mutex);
+        if (limit) return changed.wait_for(lock, *limit, holds);
+        changed.wait(lock, holds);
+        return true;
+    }
+};
+
+}  // namespace detail
+
+/// Signals the function of `Election::lead` to return: the leadership is lost, or the candidate is being closed.
+class StopSignal {
+public:
+    bool requested() const { return wait_for(std::chrono::milliseconds(0)); }
+
+    /// Waits for the signal.
+    void wait() const {
+        candidacy_.wait([this] { return is_set(); });
+    }
+
+    /// Waits for the signal, for `limit` at most. Returns whether it is set.
+    bool wait_for(std::chrono::milliseconds limit) const {
+        return candidacy_.wait([this] { return is_set(); }, limit);
+    }
+
+private:
+    friend class detail::Campaigns;
+
+    explicit StopSignal(detail::Candidacy& candidacy) : candidacy_(candidacy) {}
+
+    bool is_set() const { return candidacy_.closed || candidacy_.lost || !candidacy_.leadership->held(); }
+
+    detail::Candidacy& candidacy_;
+};
+
+/// The work of a leader.
+using LeaderWork = std::function<void(const Leadership&, const StopSignal&)>;
+
+/// Receives why a campaign, a term or the leader's work has failed. It must not throw.
+using CandidateErrorHandler = std::function<void(const std::exception&)>;
+
+namespace detail {
+
+inline void print_candidate_error(const std::exception& error) {
+    std::fprintf(stderr, "keystead: a campaign or a leader's work failed: %s\n", error.what());
+}
+
+/// The loop on a candidate's thread.
+class Campaigns {
+public:
+    std::function<Call<Leadership>()> campaign;
+    LeaderWork work;
+    CandidateErrorHandler on_error;
+    bool has_own_session = false;
+
+    void run(Candidacy& shared) const {
+        // Keeps a leader whose work returns at once from flooding the cluster.
+        constexpr std::chrono::seconds PAUSE(1);
+        while (attempt(shared) && !shared.wait([&] { return shared.closed; }, PAUSE)) {
+        }
+        shared.change([&] { shared.active = false; });
+    }
+
+private:
+    /// Campaigns and leads once. Returns false if no later attempt can succeed.
+    bool attempt(Candidacy& shared) const {
+        try {
+            if (is_elected(shared)) lead(shared);
+            return true;
+        } catch (const Error& error) {
+            shared.change([&] { shared.error = error; });
+            const ErrorKind kind = error.kind();
+            if (kind != ErrorKind::Closed) on_error(error);
+            return kind != ErrorKind::Closed && kind != ErrorKind::InvalidArgument &&
+                   !(kind == ErrorKind::LeaseNotFound && has_own_session);
+        }
+    }
+
+    bool is_elected(Candidacy& shared) const {
+        Running running = campaign().then(
+            [&](Leadership elected) {
+                shared.change([&] {
+                    shared.leadership = std::move(elected);
+                    shared.lost = false;
+                    shared.error.reset();
+                });
+            },
+            [&](const Error& error) { shared.change([&] { shared.refusal = error; }); });
+        shared.wait([&] { return shared.closed || shared.leadership || shared.refusal; });
+        // No callback runs after this, so only this thread writes the two fields.
+        running.cancel();
+        if (const auto refusal = std::exchange(shared.refusal, std::nullopt)) throw *refusal;
+        return shared.leadership.has_value();
+    }
+
+    void lead(Candidacy& shared) const {
+        const auto on_loss = [&](const auto&) { shared.change([&] { shared.lost = true; }); };
+        const StopSignal stop(shared);
+        std::optional<Running> watching;
+        try {
+            watching = shared.leadership->async().lost().then(on_loss, on_loss);
+            if (!stop.requested()) work(*shared.leadership, stop);
+        } catch (const std::exception& error) {
+            // The resignation reports a loss.
+            if (shared.leadership->held()) on_error(error);
+        }
+        if (watching) watching->cancel();
+        std::optional<Leadership> ended;
+        shared.change([&] { ended.swap(shared.leadership); });
+        ended->check();
+    }
+};
+
+}  // namespace detail
+
+/// A candidate that runs a function whenever it leads: see `Election::lead`. Its destructor closes it.
+class [[nodiscard]] Candidate {
+public:
+    explicit Candidate(detail::Campaigns campaigns)
+        : shared_(std::make_shared<detail::Candidacy>()),
+          thread_(
+              std::make_unique<std::thread>([shared = shared_, loop = std::move(campaigns)] { loop.run(*shared); })) {}
+
+    Candidate(Candidate&&) noexcept = default;
+    Candidate& operator=(Candidate&&) = delete;
+
+    ~Candidate() {
+        if (!thread_) return;
+        close();
+        // A forked child has no such thread, and must not touch what that one waits on.
+        if (is_forked()) {
+            static_cast<void>(thread_.release());
+        } else if (thread_->get_id() == std::this_thread::get_id()) {
+            thread_->detach();
+        } else {
+            thread_->join();
+        }
+    }
+
+    /// Whether this candidate leads, according to the local clock. Sends no request.
+    bool leads() const {
+        return !is_forked() && read([this] { return shared_->leadership && shared_->leadership->held(); });
+    }
+
+    /// Whether it still leads or campaigns. False after `close`, and after an error that no retry can overcome.
+    bool active() const {
+        return !is_forked() && read([this] { return shared_->active; });
+    }
+
+    /// Why the last campaign or term failed. Nothing if none has failed since this candidate was last elected.
+    std::optional<Error> error() const {
+        return is_forked() ? std::nullopt : read([this] { return shared_->error; });
+    }
+
+    /// Signals the function to stop, waits until it has returned, and leaves the election. The function itself may
+    /// call this, which does not wait.
+    void close() const {
+        if (is_forked()) return;
+        shared_->change([this] { shared_->closed = true; });
+        if (thread_->get_id() != std::this_thread::get_id()) shared_->wait([this] { return !shared_->active; });
+    }
+
+private:
+    bool is_forked() const { return ::getpid() != process_; }
+
+    template <class Read>
+    std::invoke_result_t<Read> read(Read field) const {
+        const std::lock_guard<std::mutex> lock(shared_->mutex);
+        return field();
+    }
+
+    pid_t process_ = ::getpid();
+    std::shared_ptr<detail::Candidacy> shared_;
+    std::unique_ptr<std::thread> thread_;
+};
+
+}  // namespace keystead

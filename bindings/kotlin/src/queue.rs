@@ -1,0 +1,30 @@
+//! The items of queues.
+
+use keystead_facade::{Delivery, Result};
+
+use crate::arguments::Arguments;
+use crate::method::Method;
+use crate::named;
+use crate::reply::{Answer, Reply};
+
+/// Closing the handle before `Queue.accept` returns the item to its queue.
+impl Answer for Delivery {
+    fn write(&self, reply: &mut Reply<'_>) {
+        reply.object(self.clone());
+        reply.bytes(self.item());
+    }
+}
+
+pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
+    Ok(Some(match method {
+        "Queue.claim" => {
+            let (client, name, (session, ttl)) = named::owned(args)?;
+            client.queue(name).claim(session, ttl, args.limit()?).into()
+        }
+        "Queue.accept" => {
+            args.object::<Delivery>()?.accept();
+            Method::done()
+        }
+        _ => return Ok(None),
+    }))
+}

@@ -1,0 +1,91 @@
+"""Work queues, with the same keys as Go's `recipes.Queue`."""
+
+from __future__ import annotations
+
+import functools
+import sys
+from typing import Any
+
+from . import _taking
+from ._claims import Demand
+from ._guard import AsyncGuard, Guard, Taking
+from ._modes import Blocking, OnLoop, Opens, Returns
+from ._pickling import PickledAsCall
+from ._session import Session, native_session
+from ._values import Data, Length
+
+
+class ClaimedItemVerbs:
+    """An item that this consumer has claimed. It stays in the queue, hidden from other consumers, until `ack`.
+
+    It is also a guard, with all methods of `Guard`. The item returns to its place in the queue if the claim is lost,
+    after `unlock`, and at the end of a `with` block that has not called `ack`.
+    """
+
+    @property
+    def value(self) -> bytes:
+        """The item, as bytes."""
+        return self._native.item
+
+    def ack(self) -> Returns[None]:
+        """Acknowledges the item, which removes it from the queue and ends the claim. Raises `LockLost` if the claim
+        had ended before, so that another consumer may process the item too.
+        """
+        self._before_release()
+        return self._finish(self._native.ack())
+
+
+class ClaimedItem(ClaimedItemVerbs, Guard):
+    __doc__ = ClaimedItemVerbs.__doc__
+
+
+class AsyncClaimedItem(ClaimedItemVerbs, AsyncGuard):
+    __doc__ = ClaimedItemVerbs.__doc__
+    _Blocking = ClaimedItem
+
+
+class QueueVerbs(Taking, PickledAsCall):
+    """A queue by name. Items leave it in the order of their arrival, and each goes to one consumer at a time."""
+
+    def __init__(self, native: Any, key_space: Any) -> None:
+        self._native = native
+        self._demand = Demand("claim on an item of the queue", key_space, native.name, capacity=sys.maxsize)
+
+    def __repr__(self):
+        return f"<{type(self).__name__} {self._native.name!r}>"
+
+    def enqueue(self, item: Data) -> Returns[None]:
+        """Adds an item to the end of the queue. If a call fails with an unknown outcome, repeating it may add the
+        item twice.
+        """
+        return self._run(self._native.enqueue(item))
+
+    def claim(
+        self, timeout: Length | None = None, *, ttl: Length | None = None, session: Session | None = None
+    ) -> Opens[ClaimedItem]:
+        """Claims the first available item, and waits if there is none. This is at-least-once delivery: the item returns
+        to the queue unless it is acknowledged. `ttl` and `session` are as in `Client.lock`.
+
+        Raises `DeadlineExceeded` if no item was available for `timeout` seconds; 0 does not wait. Raises `Unavailable`
+        if the cluster did not respond.
+        """
+        return self._take(functools.partial(self._native.claim, native_session(session), ttl), self._demand, timeout)
+
+    def dequeue(self, timeout: Length | None = None) -> Returns[bytes]:
+        """Removes the first available item and returns it as bytes, and waits if there is none. The item is lost if
+        this process dies before it has processed it: see `claim`. Cancelling or interrupting the call loses no item.
+
+        Raises `DeadlineExceeded` if no item was available for `timeout` seconds; 0 does not wait. Raises `Unavailable`
+        if the cluster did not respond.
+        """
+        return self._run(self._native.dequeue(timeout), _taking.first)
+
+
+class Queue(QueueVerbs, Blocking):
+    __doc__ = QueueVerbs.__doc__
+    _Guard = ClaimedItem
+
+
+class AsyncQueue(QueueVerbs, OnLoop):
+    __doc__ = QueueVerbs.__doc__
+    _Guard = AsyncClaimedItem
