@@ -139,10 +139,7 @@
             <phase>process-test-sources</phase>
             <goals><goal>test-compile</goal></goals>
             <configuration>
-              <sourceDirs>
-                <sourceDir>src/test/kotlin</sourceDir>
-                <sourceDir>${project.basedir}/../../tests/holders/programs</sourceDir>
-              </sourceDirs>
+              <sourceDirs><sourceDir>src/test/kotlin</sourceDir></sourceDirs>
               <args combine.self="override"><arg>-Xsuppress-version-warnings</arg></args>
             </configuration>
           </execution>

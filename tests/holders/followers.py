@@ -148,7 +148,7 @@ class Scenario:
                 has_ended = not may_end and ("ended" in follower.states.values() or follower.process.poll() is not None)
                 if has_ended or time.monotonic() > deadline:
                     follower.errors.seek(0)
-                    log = follower.errors.read()[-2000:]
+                    log = follower.errors.read()
                     raise ViolationError(f"{follower.name}: {names} should be {what}: {follower.states}\n{log}")
                 time.sleep(0.1)
 

@@ -3,7 +3,7 @@
 //! - Every enqueued item is dequeued or acknowledged. With mild faults, that happens once.
 //! - An item has one claim at a time.
 //! - "Empty" is reported only if the cluster responded at the end of the time limit, and no item was available
-//! throughout.
+//!   throughout.
 //! - Consumers touch no other key, and leave no claim behind.
 
 use std::cell::RefCell;

@@ -1,5 +1,6 @@
 package io.keystead
 
+import io.keystead.internal.Abandonable
 import kotlinx.coroutines.async
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.take
@@ -11,7 +12,6 @@ import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
-import java.util.concurrent.CompletableFuture
 import java.util.concurrent.TimeUnit.MICROSECONDS
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
@@ -37,8 +37,8 @@ class WatchTest(kind: Kind) : Scenarios(kind) {
     @Test
     fun a_batch_whose_future_has_ended_goes_to_the_next_reader() = scenario {
         val watch = client.openWatch(Keys.one("k")).closing()
-        val cancelled = CompletableFuture<List<WatchEvent>>().apply { cancel(true) }
-        val timedOut = CompletableFuture.completedFuture(emptyList<WatchEvent>())
+        val cancelled = Batch().apply { cancel(true) }
+        val timedOut = Batch().apply { complete(emptyList()) }
         for (ended in listOf(cancelled, timedOut)) {
             val revision = client.put("k", "1").revision
             watch.batchFor(ended)
@@ -55,7 +55,7 @@ class WatchTest(kind: Kind) : Scenarios(kind) {
             startRevision = first
             onGap = OnGap.FAIL
         }.closing()
-        failure(ErrorKind.COMPACTED) { watch.batchFor(CompletableFuture.completedFuture(emptyList())) }
+        failure(ErrorKind.COMPACTED) { watch.batchFor(Batch().apply { complete(emptyList()) }) }
         failure(ErrorKind.COMPACTED) { watch.nextBatch() }
         assertEquals(emptyList<WatchEvent>(), watch.events().toList())
     }
@@ -145,4 +145,8 @@ class WatchTest(kind: Kind) : Scenarios(kind) {
         assertTrue(watch.lag().bufferedBytes < 300_000)
         assertEquals(List(200) { "k/%03d".format(it) }, watch.events().changes().take(200).toList().map { "${it.key}" })
     }
+}
+
+private class Batch : Abandonable<List<WatchEvent>>() {
+    override fun onGiveUp() {}
 }

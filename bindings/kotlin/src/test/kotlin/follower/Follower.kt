@@ -1,4 +1,4 @@
-// A follower in Kotlin. ../followers.py describes what it does. bindings/kotlin/pom.xml compiles it with the tests.
+// A follower in Kotlin. tests/holders/followers.py runs it, and describes what it does.
 package follower
 
 import io.keystead.Client
