@@ -3,12 +3,15 @@
 
 #include <keystead/leadership.hpp>
 
-#include <unistd.h>
 #include <condition_variable>
 #include <cstdio>
 #include <functional>
 #include <mutex>
 #include <thread>
+
+#ifndef _WIN32
+#include <unistd.h>
+#endif
 
 namespace keystead {
 
@@ -200,7 +203,11 @@ public:
     }
 
 private:
+#ifdef _WIN32
+    bool is_forked() const { return false; }
+#else
     bool is_forked() const { return ::getpid() != process_; }
+#endif
 
     template <class Read>
     std::invoke_result_t<Read> read(Read field) const {
@@ -208,7 +215,9 @@ private:
         return field();
     }
 
+#ifndef _WIN32
     pid_t process_ = ::getpid();
+#endif
     std::shared_ptr<detail::Candidacy> shared_;
     std::unique_ptr<std::thread> thread_;
 };
