@@ -16,6 +16,9 @@ use rustix::process::{Pid, Signal, getpgrp, getpid, kill_current_process_group, 
 
 use super::signals::is_ignored;
 
+/// The signals with which a terminal stops its foreground group.
+pub(super) const TERMINAL_SIGNALS: [Signal; 3] = [Signal::INT, Signal::QUIT, Signal::HUP];
+
 /// The controlling terminal of this process.
 pub(super) struct Terminal(File);
 
@@ -123,6 +126,48 @@ pub(super) fn signal_callers(signal: Signal) {
     let _ = kill_current_process_group(signal);
     // SAFETY: the action is the one that the signal had before.
     unsafe { libc::sigaction(signal.as_raw(), &caught, std::ptr::null_mut()) };
+}
+
+/// Applies `SIG_BLOCK` or `SIG_UNBLOCK` to the [`TERMINAL_SIGNALS`], in a process with one thread. It is
+/// async-signal-safe.
+pub(super) fn mask_terminal_signals(how: libc::c_int) {
+    let mut set = MaybeUninit::<libc::sigset_t>::zeroed();
+    // SAFETY: the pointer is valid, and `sigemptyset` initializes the set before the other calls read it.
+    unsafe {
+        libc::sigemptyset(set.as_mut_ptr());
+        for signal in TERMINAL_SIGNALS {
+            libc::sigaddset(set.as_mut_ptr(), signal.as_raw());
+        }
+        libc::sigprocmask(how, set.as_ptr(), std::ptr::null_mut());
+    }
+}
+
+/// Lets the [`TERMINAL_SIGNALS`] kill this process only if the kernel sent them, and unblocks them.
+pub(super) fn ignore_signals_from_processes() {
+    for signal in TERMINAL_SIGNALS.into_iter().filter(|&it| !is_ignored(it)) {
+        // SAFETY: zeros are a valid action, and the handler has the signature that `SA_SIGINFO` requires.
+        unsafe {
+            let mut action = MaybeUninit::<libc::sigaction>::zeroed().assume_init();
+            action.sa_sigaction = die_if_from_kernel as *const () as libc::sighandler_t;
+            action.sa_flags = libc::SA_SIGINFO;
+            libc::sigaction(signal.as_raw(), &action, std::ptr::null_mut());
+        }
+    }
+    mask_terminal_signals(libc::SIG_UNBLOCK);
+}
+
+extern "C" fn die_if_from_kernel(
+    signal: libc::c_int,
+    info: *mut libc::siginfo_t,
+    _context: *mut libc::c_void,
+) {
+    // SAFETY: the kernel passes a valid `info`, and both calls are async-signal-safe.
+    unsafe {
+        if (*info).si_pid() == 0 {
+            libc::signal(signal, libc::SIG_DFL);
+            libc::raise(signal);
+        }
+    }
 }
 
 /// Sets `SIG_DFL` or `SIG_IGN`, and returns the previous action.

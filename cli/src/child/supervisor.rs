@@ -300,8 +300,7 @@ impl Supervisor {
     fn follow_witness(&mut self, signal: Option<i32>) {
         // Without a witness, only this process can notice the next Ctrl-C.
         self.take_terminal();
-        let from_terminal = [Signal::INT, Signal::QUIT, Signal::HUP];
-        if let Some(signal) = from_terminal
+        if let Some(signal) = job_control::TERMINAL_SIGNALS
             .into_iter()
             .find(|it| Some(it.as_raw()) == signal)
         {

@@ -16,16 +16,20 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, getpid, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getpid, kill_process, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use super::groups::Groups;
+use super::job_control;
 
 /// The name under which this binary is a watchdog. `pkill -f keystead` must not match it.
 pub const NAME: &str = "program-watchdog";
 
 /// How often to look whether a process group has ended. No signal reports that.
 pub(super) const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How long a dismissed witness may take to exit. It needs only to be scheduled, and the supervisor blocks meanwhile.
+const WITNESS_EXIT_LIMIT: Duration = Duration::from_millis(500);
 
 /// A running watchdog. Dropping it without [`Watchdog::dismiss`] makes it stop the group.
 pub(super) struct Watchdog(Child);
@@ -75,12 +79,21 @@ impl Watchdog {
 }
 
 /// An idle process in a group that has the terminal. Ctrl-C reaches only that group, and kills the witness, which is how
-/// the supervisor learns of it whatever the command does with the signal.
+/// the supervisor learns of it whatever the command does with the signal. It survives a SIGINT, SIGQUIT or SIGHUP that a
+/// process sends to the group, as `timeout` does.
 pub(super) struct Witness(Child);
 
 impl Witness {
     pub(super) fn join(group: Pid) -> io::Result<Witness> {
-        let child = own_binary()?.process_group(group.as_raw_pid()).spawn()?;
+        let mut command = own_binary()?;
+        // The signals stay pending until the witness can check their sender.
+        let block_signals = || {
+            job_control::mask_terminal_signals(libc::SIG_BLOCK);
+            Ok(())
+        };
+        // SAFETY: between fork and exec, `block_signals` only makes calls that are async-signal-safe.
+        unsafe { command.pre_exec(block_signals) };
+        let child = command.process_group(group.as_raw_pid()).spawn()?;
         Ok(Witness(child))
     }
 
@@ -88,8 +101,18 @@ impl Witness {
         Pid::from_child(&self.0)
     }
 
-    /// Stops it, and returns the signal that killed it: SIGKILL, unless another one came first.
+    /// Stops it, and returns the signal that killed it, if any.
     pub(super) fn dismiss(mut self) -> Option<i32> {
+        // SIGKILL would overtake a Ctrl-C that the witness has not handled yet. The end of its input does not.
+        drop(self.0.stdin.take());
+        let _ = kill_process(self.pid(), Signal::CONT);
+        let began = Instant::now();
+        while began.elapsed() < WITNESS_EXIT_LIMIT {
+            if let Some(status) = self.0.try_wait().ok()? {
+                return status.signal();
+            }
+            sleep(Duration::from_millis(1));
+        }
         self.0.kill().ok()?;
         self.0.wait().ok()?.signal()
     }
@@ -116,6 +139,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
             maximum: Some(0),
         };
         let _ = setrlimit(Resource::Core, none);
+        job_control::ignore_signals_from_processes();
         let _ = io::stdin().read_to_end(&mut Vec::new());
         return ExitCode::SUCCESS;
     }
