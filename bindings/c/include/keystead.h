@@ -3132,7 +3132,8 @@ ks_bytes *ks_claimed_item(ks_guard *guard, ks_error **error);
  * Result: a `ks_bytes`.
  *
  * After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` if the queue is empty, and with `KS_ERROR_KIND_UNAVAILABLE` if the
- * cluster did not respond. A timeout or a cancellation loses no item.
+ * cluster did not respond. A timeout or a cancellation loses no item if the client stays open and reaches the cluster again.
+ * A claim has no such condition.
  */
 KS_MUST_USE
 ks_call *ks_dequeue(ks_client *client,

@@ -47,7 +47,8 @@ pub unsafe extern "C" fn ks_claimed_item(
 /// Result: a `ks_bytes`.
 ///
 /// After `timeout_ms` the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` if the queue is empty, and with `KS_ERROR_KIND_UNAVAILABLE` if the
-/// cluster did not respond. A timeout or a cancellation loses no item.
+/// cluster did not respond. A timeout or a cancellation loses no item if the client stays open and reaches the cluster again.
+/// A claim has no such condition.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_dequeue(
     client: *mut ks_client,

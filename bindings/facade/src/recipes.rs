@@ -236,7 +236,7 @@ impl Queue {
     }
 
     /// Removes the first unclaimed item, and waits for one if necessary. A limit of zero does not wait. A timeout or a
-    /// cancellation loses no item.
+    /// cancellation loses no item if the client stays open and reaches the cluster again. `claim` has no such condition.
     ///
     /// # Errors
     /// `DeadlineExceeded`: the queue was empty after `limit`. `Unavailable`: the cluster did not respond.

@@ -80,7 +80,8 @@ public:
 
     /// Removes the first available item, and waits if there is none. After `timeout` the call fails with
     /// `ErrorKind::DeadlineExceeded`, or with `ErrorKind::Unavailable` if the cluster did not respond. A timeout or a
-    /// cancellation loses no item, but a crash before the item is processed does: see `claim`.
+    /// cancellation loses no item if the client stays open and reaches the cluster again. A crash before the item is
+    /// processed loses it. `claim` has neither risk.
     Returns<Face, std::string> dequeue(std::optional<std::chrono::milliseconds> timeout = std::nullopt) const {
         const std::int64_t limit = timeout ? std::max<std::int64_t>(timeout->count(), 0) : -1;
         return Face::run(ks_dequeue(client_, detail::bytes(name_), limit), detail::record<detail::text>);

@@ -73,7 +73,8 @@ class QueueVerbs(Taking, PickledAsCall):
 
     def dequeue(self, timeout: Length | None = None) -> Returns[bytes]:
         """Removes the first available item and returns it as bytes, and waits if there is none. The item is lost if
-        this process dies before it has processed it: see `claim`. Cancelling or interrupting the call loses no item.
+        this process dies before it has processed it: see `claim`. A timeout, a cancellation or an interrupt loses no
+        item if the client stays open and reaches the cluster again. `claim` has no such condition.
 
         Raises `DeadlineExceeded` if no item was available for `timeout` seconds; 0 does not wait. Raises `Unavailable`
         if the cluster did not respond.

@@ -2,6 +2,7 @@
 //! to the caller. Dropping either returns the item to the queue.
 
 use std::ops::Deref;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
@@ -90,17 +91,23 @@ pub struct Delivery {
 
 impl Delivery {
     /// Removes `item` in a task of its own, which completes even if the caller is cancelled. `None` if another consumer
-    /// has removed it.
+    /// has removed it. `is_unsettled` is set while the outcome is unknown, and stays set if it never becomes known.
     pub(super) async fn remove(
         store: &Store,
         item: KeyValue,
         claim: Option<Guard>,
+        is_unsettled: &AtomicBool,
     ) -> Result<Option<Delivery>> {
         let claim = claim.and_then(|claim| claim.take_entry());
-        let (reply, removed) = tokio::sync::oneshot::channel();
+        let (reply, removed) = tokio::sync::oneshot::channel::<Result<Option<Delivery>>>();
         let own = store.clone();
+        let was_unsettled = is_unsettled.swap(true, Ordering::Relaxed);
         settle(&Handle::current(), store, async move {
             let is_removed = own.remove(&item, claim).await;
+            if let Some(error) = unknown_outcome(&is_removed) {
+                let key = &item.key;
+                tracing::warn!(?key, %error, "a dequeue may have removed an item that reached no consumer");
+            }
             let delivery = || Delivery {
                 store: own,
                 item,
@@ -110,7 +117,10 @@ impl Delivery {
             drop(reply.send(is_removed.map(|is_removed| is_removed.then(delivery))));
         });
         let stopped = || Error::local(Kind::Closed, Code::Cancelled, "the runtime has shut down");
-        removed.await.unwrap_or_else(|_| Err(stopped()))
+        let removed = removed.await.map_err(|_| stopped())?;
+        let is_unknown = unknown_outcome(&removed).is_some();
+        is_unsettled.store(was_unsettled || is_unknown, Ordering::Relaxed);
+        removed
     }
 
     /// The item, as it was enqueued.
@@ -132,6 +142,11 @@ impl Drop for Delivery {
             settle(&self.runtime, &self.store, put_back);
         }
     }
+}
+
+fn unknown_outcome<T>(result: &Result<T>) -> Option<&Error> {
+    let error = result.as_ref().err()?;
+    (error.outcome == Outcome::Unknown).then_some(error)
 }
 
 /// Runs `work` to its end in the background. [`Client::end_sessions`](crate::Client::end_sessions) waits for it.

@@ -5,13 +5,14 @@ pub(crate) mod item;
 mod layout;
 mod store;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Outcome, Result};
 use crate::kv::swap::{Change, Expected, Swap};
 use crate::session::Session;
 use crate::session::source::SessionSource;
@@ -36,7 +37,9 @@ const QUESTION: &str = "the queue is empty";
 /// # }
 /// ```
 ///
-/// The claims of `queues/jobs` are stored below `queues/#claims/jobs/`.
+/// The claims of `queues/jobs` are stored below `queues/#claims/jobs/`. Before any consumer uses [`Queue::claim`], every
+/// consumer must be a client of this release or later that may read them. Other consumers, including Go's, take claimed
+/// items.
 #[derive(Clone)]
 pub struct Queue(Store);
 
@@ -109,9 +112,10 @@ impl Queue {
     /// Removes and returns the first unclaimed item, and waits for one if necessary. Transient failures are retried. If
     /// the future is dropped after the removal, the item is appended to the queue again.
     ///
-    /// An item is lost only with the process that has removed it; use [`Queue::claim`] if that matters. It is delivered
-    /// twice only after a lost response, and only if the client is also disconnected for its TTL or may not write
-    /// claims.
+    /// After a timeout or a cancellation, the item is returned only if the client stays open and reaches the cluster
+    /// again. It is also lost with the process that has removed it. [`Queue::claim`] has neither risk. An item is
+    /// delivered twice only after a lost response, and only if the client is also disconnected for its TTL or may not
+    /// write claims.
     ///
     /// # Errors
     /// `PermissionDenied`: the user may not read and write the items.
@@ -122,8 +126,8 @@ impl Queue {
     /// Like [`Queue::dequeue`], with a time limit as for [`Queue::claim_within`].
     ///
     /// # Errors
-    /// `Unavailable`: the cluster did not respond in time, so the queue may have items. Otherwise see
-    /// [`Queue::dequeue`].
+    /// `Unavailable`: the cluster did not respond in time, so the queue may have items. With the outcome `Unknown` an
+    /// item may have been removed, which the client returns in the background. Otherwise see [`Queue::dequeue`].
     pub async fn dequeue_within(&self, limit: Duration) -> Result<Option<Bytes>> {
         Ok(self.delivery(Some(limit)).await?.map(Delivery::accept))
     }
@@ -135,19 +139,32 @@ impl Queue {
     pub async fn delivery(&self, limit: Option<Duration>) -> Result<Option<Delivery>> {
         let client = &self.0.client;
         let limit = limit.map_or(TimeLimit::NONE, |it| TimeLimit::after_or_once(it, client));
+        let is_unsettled = &AtomicBool::new(false);
         let step = || async move {
             let is_last = limit.has_passed();
             let front = match self.0.front(true).await {
-                Err(error) if error.kind == Kind::PermissionDenied => self.0.front(false).await?,
+                Err(error) if error.kind == Kind::PermissionDenied => {
+                    let front = self.0.front(false).await?;
+                    warn_of_unreadable_claims(&error);
+                    front
+                }
                 front => front?,
             };
             match &front.item {
-                Some(item) => Ok(self.take(item, front.with_claims).await?.map(Some)),
+                Some(item) => {
+                    let taken = self.take(item, front.with_claims, is_unsettled).await?;
+                    Ok(taken.map(Some))
+                }
                 None => self.when_empty(&front, limit, is_last).await,
             }
         };
         match Box::pin(limit.repeat(client, QUESTION, step)).await {
             Err(error) if error.kind == Kind::Unavailable && failpoint!(OutageAsEmpty) => Ok(None),
+            Err(error) if is_unsettled.load(Ordering::Relaxed) => Err(Error {
+                outcome: Outcome::Unknown,
+                retryable: false,
+                ..error
+            }),
             result => result,
         }
     }
@@ -166,11 +183,16 @@ impl Queue {
     }
 
     /// Removes `item`, with a claim if possible. `None` if another consumer was faster.
-    async fn take(&self, item: &KeyValue, with_claim: bool) -> Result<Option<Delivery>> {
+    async fn take(
+        &self,
+        item: &KeyValue,
+        with_claim: bool,
+        is_unsettled: &AtomicBool,
+    ) -> Result<Option<Delivery>> {
         if with_claim {
             match self.0.claim(item).await {
                 Ok(Some((item, claim))) => {
-                    return Delivery::remove(&self.0, item, Some(claim)).await;
+                    return Delivery::remove(&self.0, item, Some(claim), is_unsettled).await;
                 }
                 Ok(None) => return Ok(None),
                 Err(error) if prevents_claims(&error) => {}
@@ -178,7 +200,7 @@ impl Queue {
             }
         }
         match self.0.read(item).await? {
-            Some(item) => Delivery::remove(&self.0, item, None).await,
+            Some(item) => Delivery::remove(&self.0, item, None, is_unsettled).await,
             None => Ok(None),
         }
     }
@@ -198,6 +220,14 @@ impl Queue {
             () = limit.passed() => Ok(None),
             changed = self.0.changed(front) => changed.map(|()| None),
         }
+    }
+}
+
+/// Warns once per process, because every `dequeue` of such a user gets here.
+fn warn_of_unreadable_claims(error: &Error) {
+    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+    if !HAS_WARNED.swap(true, Ordering::Relaxed) {
+        tracing::warn!(%error, "this user may not read the claims of a queue, so dequeue can take items that other consumers have claimed");
     }
 }
 

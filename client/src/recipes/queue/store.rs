@@ -9,9 +9,9 @@ use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
 use super::layout::Layout;
-use crate::backoff::ATTEMPTS;
+use crate::backoff::{ATTEMPTS, REFUSALS};
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result, is_transient};
+use crate::error::{Error, Kind, Outcome, Result, is_refusal, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
@@ -158,15 +158,26 @@ impl Store {
         self.session_source = SessionSource::default();
         let put = Op::Put(Put::new(item.key.clone(), item.value.clone()));
         let txn = Txn::when([Compare::missing(item.key.clone())]).then([put]);
+        let mut has_warned = false;
         for failures in 1.. {
             let result = match self.lock(&item, txn.clone()).await {
                 Err(error) if prevents_claims(&error) => {
                     self.client.txn(txn.clone()).await.map(drop)
                 }
+                // Nothing was written: the item exists, or another claim on it does.
+                Ok(None) => self.client.txn(txn.clone()).await.map(drop),
                 locked => locked.map(drop),
             };
             match result {
                 Ok(()) => return,
+                Err(error) if error.kind == Kind::NoSpace || is_refusal(&error) => {
+                    if !has_warned {
+                        has_warned = true;
+                        let key = &item.key;
+                        tracing::warn!(?key, %error, "the item of a cancelled dequeue cannot be returned to its queue yet; it is lost if the client closes first");
+                    }
+                    sleep(REFUSALS.after(failures)).await;
+                }
                 Err(error) if is_transient(&error) => sleep(ATTEMPTS.after(failures)).await,
                 Err(error) => {
                     let key = item.key;

@@ -31,7 +31,8 @@ public class Queue internal constructor(private val client: Client, public val n
 
     /**
      * Removes the first available item, and waits if there is none. The item is lost if this process dies before it has processed it: see
-     * [claim]. A cancelled coroutine loses no item.
+     * [claim]. A cancelled coroutine loses no item if the client stays open and reaches the cluster again.
+     * [claim] has no such condition.
      *
      * @param timeout as in [claim]. Prefer it to `withTimeout`, which may discard the result of a block that has returned.
      */

@@ -30,7 +30,8 @@ public class Queue internal constructor(private val queue: io.keystead.Queue) {
 
     /**
      * Removes the first available item, and waits if there is none. The item is lost if this process dies before it has processed it: see
-     * [claim], also for [timeout]. Cancelling the future loses no item.
+     * [claim], also for [timeout]. Cancelling the future loses no item if the client stays open and reaches the cluster again.
+     * [claim] has no such condition.
      */
     @JvmOverloads
     public fun dequeue(timeout: Duration? = null): CompletableFuture<Bytes> = delivering(what) { future ->
