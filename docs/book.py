@@ -44,12 +44,11 @@ def entry(page: Path) -> str:
 
 def menu(pages: set[Path]) -> Iterator[str]:
     """The lines of SUMMARY.md. `limits-tools.md` stands below `limits.md`; pages outside the README's table come last."""
-    first = [README, REPOSITORY / "docs/tutorial.md"]
-    yield from map(entry, first)
-    rest = pages - set(first)
-    table = README.read_text().partition("\n| to | read |\n")[2].partition("\n\n")[0]
-    for purpose, links in re.findall(r"^\| (.+?) \| (.+) \|$", table, re.MULTILINE):
-        yield f"\n# {purpose[0].upper()}{purpose[1:]}\n"
+    yield entry(README)
+    rest = pages - {README}
+    table = README.read_text().partition("\n| part | pages |\n")[2].partition("\n\n")[0]
+    for title, links in re.findall(r"^\| (.+?) \| (.+) \|$", table, re.MULTILINE):
+        yield f"\n# {title}\n"
         for name, link in LINK.findall(links):
             page = REPOSITORY / link
             parts = sorted(page.parent.glob(f"{page.stem}-*.md"))

@@ -33,7 +33,7 @@ def test_the_page_has_the_commands_of_the_readme() -> None:
 
 def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(site: Site) -> None:
     site.follow(SECTIONS["Set up a secure cluster"])
-    site.follow(SECTIONS["Give a program its own user"])
+    site.follow(SECTIONS["Create a user for an application"])
     hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
     wait_until(lambda: all(site.metric(START, host) for host in hosts))
     before = {host: site.metric(START, host) for host in hosts}

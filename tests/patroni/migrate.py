@@ -1,4 +1,4 @@
-"""Migrates the etcd of a Patroni cluster to Keystead and back, with the commands of docs/moving.md.
+"""Migrates the etcd of a Patroni cluster to Keystead and back, with the commands of docs/migration.md.
 
 Both clusters have three members, mutual TLS and users. Patroni must keep its leader key, and PostgreSQL must never stop
 accepting writes. `run` puts all programs on the PATH.
@@ -18,7 +18,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-PAGE = (Path(__file__).parents[2] / "docs/moving.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/migration.md").read_text()
 # Patroni demotes its leader when a request has failed for RETRY_SECS. That leaves a busy machine time for the rollback.
 TTL_SECS, RETRY_SECS, LOOP_SECS = 50, 24, 2
 PATIENCE_SECS = 180
