@@ -55,11 +55,16 @@ impl Snapshot {
     ) -> io::Result<Self> {
         let export = store.export().map_err(unreadable)?;
         let cut = export.cut();
+        let mut tables = SnapshotTables::read(export.tables()).map_err(io::Error::other)?;
+        // Without its feature gate, etcd never clears a checkpoint, and would renew the lease only for that time.
+        for (_, lease) in &mut tables.leases {
+            lease.remaining_secs = None;
+        }
         let facts = Facts {
             applied: (cut.position, term),
             scheduled_compaction: (cut.compacted > 0).then_some(cut.compacted),
             finished_compaction: (cut.physically_compacted > 0).then_some(cut.physically_compacted),
-            tables: SnapshotTables::read(export.tables()).map_err(io::Error::other)?,
+            tables,
             version: version.to_owned(),
         };
         let rows = Rows {
