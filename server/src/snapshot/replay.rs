@@ -241,12 +241,17 @@ impl Replay {
     pub fn contents(&mut self) -> Result<Contents, ReplayError> {
         self.flusher.flush(self.position)?;
         let tables = SnapshotTables::read(self.store.export()?.tables());
+        let mut tables = tables.map_err(io::Error::other)?;
+        // Snapshot files have no lease checkpoints.
+        for (_, lease) in &mut tables.leases {
+            lease.remaining_secs = None;
+        }
         // For the revision of a compaction, a store may answer with the hash from before it.
         let is_newest = self.store.current() == self.revision;
         let revision = if is_newest { 0 } else { self.revision };
         Ok(Contents {
             hash: self.store.hash_kv(revision)?,
-            tables: tables.map_err(io::Error::other)?,
+            tables,
         })
     }
 
