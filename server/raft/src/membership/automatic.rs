@@ -42,7 +42,7 @@ impl Members {
                     "member {id:x} is running with the same peer URL"
                 )));
             }
-            if former.client_urls.is_empty() && self.peers.shared.witness.seen(id).is_none() {
+            if former.client_urls.is_empty() && !self.has_responded(id) {
                 return Some(Ok(id));
             }
             // It may have voted or acknowledged entries, so it must not return without them under the same id.
@@ -106,6 +106,12 @@ impl Members {
                 }
             }
         }
+    }
+
+    /// Whether a member has ever responded to a ping of this one, or acknowledged an entry.
+    fn has_responded(&self, id: u64) -> bool {
+        let progress = self.metrics().replication.unwrap_or_default();
+        matches!(progress.get(&id), Some(Some(_))) || self.peers.shared.witness.seen(id).is_some()
     }
 
     fn leads(&self) -> bool {
