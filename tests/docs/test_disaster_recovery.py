@@ -65,6 +65,8 @@ def test_a_lost_site_fails_over_to_its_standby_and_back(cluster: Site) -> None:
     cluster.follow("".join(procedure[:3]))
     assert cluster.run(f"{APPLICATION} put app/during failover") == "OK\n"
     cluster.follow("".join(procedure[3:5]))
+    has_loaded = f"{ADMIN} --endpoints $url standby status | grep 'Role: standby'"
+    wait_for_success(cluster, f"(for url in $(cat cluster/admin/endpoints); do {has_loaded} || exit; done)")
     wait_for_success(cluster, f"{ADMIN} standby status")
     cluster.follow("".join(procedure[5:]))
     check_the_result(cluster, {"m4", "m5", "m6"})
