@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use super::progress::Progress;
 use super::restore::{POSITION, Restore, RestoreError, Restored, build};
-use super::save::{Snapshot, Stamps};
+use super::save::{Snapshot, Stamps, file_tables};
 use super::source::Source;
 use crate::config::{Config, REPORTED_VERSION};
 
@@ -240,12 +240,7 @@ impl Replay {
     /// [`ReplayError::Io`].
     pub fn contents(&mut self) -> Result<Contents, ReplayError> {
         self.flusher.flush(self.position)?;
-        let tables = SnapshotTables::read(self.store.export()?.tables());
-        let mut tables = tables.map_err(io::Error::other)?;
-        // Snapshot files have no lease checkpoints.
-        for (_, lease) in &mut tables.leases {
-            lease.remaining_secs = None;
-        }
+        let tables = file_tables(&self.store.export()?)?;
         // For the revision of a compaction, a store may answer with the hash from before it.
         let is_newest = self.store.current() == self.revision;
         let revision = if is_newest { 0 } else { self.revision };

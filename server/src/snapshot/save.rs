@@ -38,6 +38,16 @@ struct Rows {
     stamps: Stamps,
 }
 
+/// The tables of `export` as a file stores them, without lease checkpoints. Unless its feature gate is on, etcd never
+/// clears a checkpoint, and would renew the lease only for that time.
+pub(super) fn file_tables(export: &Export) -> io::Result<SnapshotTables> {
+    let mut tables = SnapshotTables::read(export.tables()).map_err(io::Error::other)?;
+    for (_, lease) in &mut tables.leases {
+        lease.remaining_secs = None;
+    }
+    Ok(tables)
+}
+
 impl Snapshot {
     /// Takes everything that the store has flushed, and reads it once. To include all applied entries, flush first.
     /// `term` is the current one, and `version` the etcd version of the file, such as `3.6.0`. Revisions above `last`
@@ -55,16 +65,11 @@ impl Snapshot {
     ) -> io::Result<Self> {
         let export = store.export().map_err(unreadable)?;
         let cut = export.cut();
-        let mut tables = SnapshotTables::read(export.tables()).map_err(io::Error::other)?;
-        // Without its feature gate, etcd never clears a checkpoint, and would renew the lease only for that time.
-        for (_, lease) in &mut tables.leases {
-            lease.remaining_secs = None;
-        }
         let facts = Facts {
             applied: (cut.position, term),
             scheduled_compaction: (cut.compacted > 0).then_some(cut.compacted),
             finished_compaction: (cut.physically_compacted > 0).then_some(cut.physically_compacted),
-            tables,
+            tables: file_tables(&export)?,
             version: version.to_owned(),
         };
         let rows = Rows {
