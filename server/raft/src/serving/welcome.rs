@@ -77,7 +77,6 @@ impl PeerServer {
         };
         let listed = members.list().into_iter();
         let last = self.context.log.wal().last();
-        let last = last.or_else(|| self.context.log.wal().purged());
         let roster = Roster {
             cluster_id: shared.me.cluster_id,
             format: shared.agreement.in_use().number(),

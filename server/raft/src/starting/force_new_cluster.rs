@@ -77,8 +77,7 @@ async fn remove_others(
     applied_state: Option<&AppliedState>,
     member_id: u64,
 ) -> Result<(), ForceError> {
-    let last = wal.last().or_else(|| wal.purged());
-    let (Some(last), Some(membership)) = (last, in_force(wal, applied_state)?) else {
+    let (Some(last), Some(membership)) = (wal.last(), in_force(wal, applied_state)?) else {
         return Ok(());
     };
     let me = membership.get_node(&member_id).cloned();

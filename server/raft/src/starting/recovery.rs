@@ -67,8 +67,7 @@ impl Recovery {
         if others.is_empty() && !has_diverged {
             return Err(RecoveryError::Alone);
         }
-        let last = parts.wal.last().or_else(|| parts.wal.purged());
-        let last = last.map_or((0, 0), |it| (it.term, it.index));
+        let last = parts.wal.last().map_or((0, 0), |it| (it.term, it.index));
         let mut urls = others.iter().flat_map(|it| &it.peer_urls);
         if let Some(url) = urls.find(|url| config.tls.is_none() && listens_with_tls(url)) {
             return Err(RecoveryError::Unchecked(url.clone()));
