@@ -78,8 +78,8 @@ fn as_initial_member(
             Err(NoRoster::Unanswered(_)) => Ok(bootstrap),
         };
     }
-    // The only initial member serves at once, and has nobody to ask. With certificates for other members it may have had
-    // some, so it is worth a short wait to acknowledge no write that they would then contradict.
+    // A sole initial member has no peer to query, and would serve immediately. If it has peer certificates, its cluster may
+    // have grown before it lost its data, so it first listens briefly for a connection from that cluster.
     if ports.tls.is_some() {
         let newcomer = Newcomer {
             cluster_id: bootstrap.identity.cluster_id,

@@ -237,7 +237,7 @@ fn has_key(reader: &Reader, key: &Bytes) -> bool {
     range::range(reader.store(), &request).is_ok_and(|response| response.count == 1)
 }
 
-/// What the server does around consensus: it finds the cluster, publishes its URLs, promotes learners and writes.
+/// Runs one simulated member as the server would: joins the cluster and publishes its URLs, then promotes learners and writes.
 async fn host(world: World, plan: Plan, dirs: PathBuf, at: usize) -> turmoil::Result {
     let (is_up, disk, volume) = {
         let host = &world.lock().hosts[at];

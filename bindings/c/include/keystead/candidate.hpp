@@ -78,7 +78,7 @@ private:
 /// The work of a leader.
 using LeaderWork = std::function<void(const Leadership&, const StopSignal&)>;
 
-/// Receives why a campaign, a term or the leader's work has failed. It must not throw.
+/// A callback for errors of the campaign, the leadership or the leader's function. It must not throw.
 using CandidateErrorHandler = std::function<void(const std::exception&)>;
 
 namespace detail {
