@@ -11,7 +11,7 @@
 //! - `corruption`: members whose data differ from those of the others.
 //! - `crash`: members that are killed under load.
 //! - `history`: the times and authors of revisions, undo, export and import.
-//! - `mishaps`: single faults at critical moments.
+//! - `failures`: single faults at critical moments.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
 //! - `recipes`: the manual's proxies and resolvers through a deploy under load.
@@ -35,8 +35,8 @@ mod command_line;
 mod conformance;
 mod corruption;
 mod crash;
+mod failures;
 mod history;
-mod mishaps;
 mod nameserver;
 mod power;
 mod recipes;

@@ -2,7 +2,7 @@
 //! gateway.
 
 use http::request::Parts;
-use keystead_page::{Context, Hosts};
+use keystead_web_ui::{Context, Hosts};
 
 use super::Answer;
 use crate::member::local_member::LocalMember;
@@ -13,7 +13,7 @@ pub(super) fn answer(member: &LocalMember, head: &Parts) -> Option<Answer> {
     if !member.config.serves_ui() {
         return None;
     }
-    let answer = keystead_page::answer(head.uri.path(), head, || context(member))?;
+    let answer = keystead_web_ui::answer(head.uri.path(), head, || context(member))?;
     Some(answer.map(ResponseBody::Whole))
 }
 

@@ -5,7 +5,7 @@
 //!   survey ─► cluster, status, metrics ─► verdict, certificates, comparison ─► Report
 //! ```
 //!
-//! The web UI has the same verdict in `server/page/web/model/verdict.js`. `tests/verdicts.json` tests both. A browser
+//! The web UI has the same verdict in `server/web-ui/web/model/verdict.js`. `tests/verdicts.json` tests both. A browser
 //! does not know the user's endpoints, so `keystead ui` gives it the findings of [`compare_endpoints`].
 
 mod certificates;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use keystead_client::ConnectOptions;
-use keystead_page::Lent;
+use keystead_web_ui::Lent;
 use x509_parser::pem::Pem;
 
 /// A password counts before a certificate, as it does for the cluster.

@@ -2,7 +2,7 @@
 //! gRPC, so the cluster needs no gateway, and the browser no certificate.
 //!
 //! ```text
-//!   browser ─► connection ─► admission ─► routes ─┬► keystead_page: the files
+//!   browser ─► connection ─► admission ─► routes ─┬► keystead_web_ui: the files
 //!                                                 ├► calls, watch: the listed calls, at any endpoint
 //!                                                 └► members: status and metrics of one member
 //! ```

@@ -10,8 +10,8 @@ use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use keystead_client::{Client, Code, ConnectOptions};
 use keystead_json::handshake;
-use keystead_page::{Context, Lent};
 use keystead_status::{Finding, compare_endpoints};
+use keystead_web_ui::{Context, Lent};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -74,7 +74,7 @@ impl Routes {
         body: Incoming,
     ) -> Result<Response<Bytes>, Refusal> {
         let context = || Context::of_command(self.allows_changes, self.lent.clone(), self.deadline);
-        if let Some(file) = keystead_page::answer(path, head, context) {
+        if let Some(file) = keystead_web_ui::answer(path, head, context) {
             return Ok(file);
         }
         if path == "/v3/watch" && handshake::is_handshake(head) {

@@ -1,4 +1,4 @@
-"""The check for rings finds one in each language, and allows what CONTRIBUTING.md allows."""
+"""The check for import cycles finds one in each language, and allows what CONTRIBUTING.md allows."""
 
 import subprocess
 import sys
@@ -23,6 +23,6 @@ def test_files_that_import_each_other(case, tmp_path):
     is_ring, files = CASES[case]
     for name, code in files.items():
         (tmp_path / name).write_text(code)
-    command = [sys.executable, Path(__file__).with_name("rings"), tmp_path]
+    command = [sys.executable, Path(__file__).with_name("import-cycles"), tmp_path]
     checked = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (checked.returncode, checked.stderr) == (int(is_ring), "")

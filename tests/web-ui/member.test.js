@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { Cluster } from "./cluster.js";
 import { send } from "./requests.js";
 
-const PAGE = join(import.meta.dirname, "../../server/page/web");
+const PAGE = join(import.meta.dirname, "../../server/web-ui/web");
 const TYPES = new Map([
   [".html", "text/html; charset=utf-8"],
   [".js", "text/javascript; charset=utf-8"],

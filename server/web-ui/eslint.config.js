@@ -1,4 +1,4 @@
-// The lints of the page and its tests. server/page/check runs them from the repository's root.
+// The lints of the page and its tests. server/web-ui/check runs them from the repository's root.
 
 import js from "@eslint/js";
 
