@@ -8,7 +8,7 @@ import time
 from gateway import Json, prefixed, state_of, transaction
 from ledger import PREFIX, PROGRESS, BrokenRule, State, Write
 from link import Link
-from programs import ORACLE, PATIENCE_SECS, Machine, http, keystead, run
+from programs import ORACLE, TIMEOUT_SECS, Machine, http, keystead, run
 
 # No lease expires during a run.
 LEASE_TTL_SECS = 36_000
@@ -60,7 +60,7 @@ class Cluster:
             *([f"--standby-of={self.link.endpoint}"] if self.source else []),
         ]
         self._process = self._machine.serve(self.name, command)
-        deadline = time.monotonic() + PATIENCE_SECS
+        deadline = time.monotonic() + TIMEOUT_SECS
         while "leader" not in (self.call("maintenance/status") or {}):
             self.check_process()
             if time.monotonic() > deadline:
@@ -85,7 +85,7 @@ class Cluster:
         return keystead(f"--endpoints=127.0.0.1:{self.port}", *arguments)
 
     def standby(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        return run(self.command(f"--command-timeout={PATIENCE_SECS}s", "standby", *arguments))
+        return run(self.command(f"--command-timeout={TIMEOUT_SECS}s", "standby", *arguments))
 
     def status(self) -> Json:
         """What `standby status` prints. Empty for etcd, and for a cluster that does not run."""

@@ -77,9 +77,9 @@ class Histories(Observer):
                 self._write(host, head)
 
     def check(self) -> None:
-        self.check_sign(ONE_HISTORY, self._diverged_members)
-        self.check_sign(NO_SPLIT, self._silent_split)
-        self.check_sign(ONE_HISTORY, self._displaced_member)
+        self.check_eventually(ONE_HISTORY, self._diverged_members)
+        self.check_eventually(NO_SPLIT, self._silent_split)
+        self.check_eventually(ONE_HISTORY, self._displaced_member)
 
     def _read(self, host: Host) -> Write | None:
         if reason := host.exit_reason():

@@ -1,4 +1,4 @@
-"""Every write that the judge has sent, as a tree, and the names of the rules.
+"""Every write that the checker has sent, as a tree, and the names of the rules.
 
 A write is a transaction that changes a few keys and sets the key `HEAD` to its number, if `HEAD` still names its parent.
 So one read tells which write a cluster has, and what all its keys must be.
@@ -42,12 +42,12 @@ class Write:
     parent: "Write | None"
     state: State
     cluster: str = ""
-    # When it was acknowledged, or first read. Times are of the judge's monotonic clock.
+    # When it was acknowledged, or first read. Times are of the checker's monotonic clock.
     committed: float = inf
     # When a primary that passed its health check last wrote on top of it.
     newest_until: float = -inf
     # The committed write that continues it without an operator's force.
-    heir: "Write | None" = field(default=None, repr=False)
+    child: "Write | None" = field(default=None, repr=False)
 
     def includes(self, other: "Write") -> bool:
         write: Write | None = self
@@ -60,27 +60,27 @@ class Write:
 
 
 class Ledger:
-    def __init__(self, chance: random.Random) -> None:
+    def __init__(self, rng: random.Random) -> None:
         self.empty = Write(0, None, {}, committed=-inf)
         self.writes = [self.empty]
-        self._chance = chance
+        self._rng = rng
 
     def draft(self, parent: Write, cluster: str, lease: int) -> Write:
         """A write that deletes one key and puts another, with the lease unless that is 0."""
         number = len(self.writes)
-        deleted, put = self._chance.sample(KEYS, 2)
+        deleted, put = self._rng.sample(KEYS, 2)
         state = {key: entry for key, entry in parent.state.items() if key != deleted}
         state |= {put: Entry(str(number), lease), HEAD: Entry(str(number), 0)}
         self.writes.append(Write(number, parent, state, cluster))
         return self.writes[-1]
 
     def commit(self, write: Write, now: float, was_forced: bool) -> None:
-        """Two primaries, or a planned promotion that loses a write, give a write a second heir."""
+        """Two primaries, or a planned promotion that loses a write, give a write a second child."""
         write.committed = now
         if write.parent and not was_forced:
-            if heir := write.parent.heir:
-                raise BrokenRule(ONE_PRIMARY, f"both {heir} and {write} continue {write.parent}")
-            write.parent.heir = write
+            if child := write.parent.child:
+                raise BrokenRule(ONE_PRIMARY, f"both {child} and {write} continue {write.parent}")
+            write.parent.child = write
 
     def identify(self, state: State, where: str, rule: str) -> Write:
         """The write after which a cluster had exactly this state."""

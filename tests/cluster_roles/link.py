@@ -20,7 +20,7 @@ class Link:
 
     def __init__(self, target_port: int) -> None:
         self.target_port = target_port
-        self.has_sprung = False
+        self.has_trapped = False
         self._trap: str | None = None
         self._is_cut = False
         self._flows = threading.Event()
@@ -45,7 +45,7 @@ class Link:
 
     def trap(self, where: str | None) -> None:
         """Stalls the link when it reaches one of `TRAPS`."""
-        self._trap, self.has_sprung = where, False
+        self._trap, self.has_trapped = where, False
 
     def bypass(self) -> None:
         """Ends a stall, except for a trapped connection. So later requests overtake the trapped one."""
@@ -118,7 +118,7 @@ class Link:
         gate.clear()
         self._held.append(gate)
         self.stall()
-        self._trap, self.has_sprung = None, True
+        self._trap, self.has_trapped = None, True
         return when
 
 

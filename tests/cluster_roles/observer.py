@@ -1,4 +1,4 @@
-"""What the checks of roles and of disaster recovery share: the ledger, the story of a run, and waiting.
+"""What the checks of roles and of disaster recovery share: the ledger, the trace of a run, and waiting.
 
 One thread does everything. Whenever it waits, it calls `look`, so writes meet every stage of a procedure.
 """
@@ -11,21 +11,21 @@ from collections import Counter
 from collections.abc import Callable
 
 from ledger import PROGRESS, BrokenRule, Ledger
-from programs import PATIENCE_SECS, Machine
+from programs import TIMEOUT_SECS, Machine
 
 LOOK_INTERVAL_SECS = 0.15
-# How long a sign may be wrong. The product needs about two seconds, and the rest is for a loaded machine.
-SIGN_SECS = 30
-# The same once a planted bug was hit, when the sign is known to stay wrong.
-PLANTED_SIGN_SECS = 3
+# How long a status, health check or metric may be wrong. The product needs about two seconds, and the rest is for a loaded machine.
+SETTLE_SECS = 30
+# The same once a planted bug was hit, when it is known to stay wrong.
+PLANTED_SETTLE_SECS = 3
 
 
 class Observer(ABC):
     def __init__(self, machine: Machine, seed: int) -> None:
         self.machine = machine
-        self._chance = random.Random(seed)
-        self.ledger = Ledger(self._chance)
-        self.story: list[str] = []
+        self._rng = random.Random(seed)
+        self.ledger = Ledger(self._rng)
+        self.trace: list[str] = []
         self.counts = Counter[str]()
         self._began = time.monotonic()
 
@@ -38,9 +38,9 @@ class Observer(ABC):
         """Releases what the machine does not own."""
 
     def note(self, text: str) -> None:
-        self.story.append(f"{time.monotonic() - self._began:7.2f}  {text}")
+        self.trace.append(f"{time.monotonic() - self._began:7.2f}  {text}")
 
-    def tell(self, command: subprocess.CompletedProcess[str]) -> bool:
+    def record(self, command: subprocess.CompletedProcess[str]) -> bool:
         """Notes what a command printed, and returns whether it succeeded."""
         printed = " ".join((command.stdout + command.stderr).split())
         self.note(f"    exit {command.returncode}: {printed[-400:]}")
@@ -56,15 +56,15 @@ class Observer(ABC):
         return True
 
     def expect(self, condition: Callable[[], object], failure: str) -> None:
-        if not self.wait(condition, PATIENCE_SECS):
+        if not self.wait(condition, TIMEOUT_SECS):
             raise BrokenRule(PROGRESS, failure)
 
-    def check_sign(self, rule: str, fault: Callable[[], str | None]) -> None:
+    def check_eventually(self, rule: str, fault: Callable[[], str | None]) -> None:
         """Fails if a fault lasts."""
-        deadline = time.monotonic() + SIGN_SECS
+        deadline = time.monotonic() + SETTLE_SECS
         while evidence := fault():
             if time.monotonic() > deadline:
                 raise BrokenRule(rule, evidence)
             if self.machine.has_hit_bug():
-                deadline = min(deadline, time.monotonic() + PLANTED_SIGN_SECS)
+                deadline = min(deadline, time.monotonic() + PLANTED_SETTLE_SECS)
             self.wait(lambda: False, 0.5)

@@ -1,4 +1,4 @@
-"""The programs that the judge runs, with their ports, their directory and their wall clock."""
+"""The programs that the checker runs, with their ports, their directory and their wall clock."""
 
 import contextlib
 import os
@@ -12,7 +12,7 @@ FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 # Below the ports that the system assigns, so that a killed member finds its port free.
 PORT_BLOCKS = range(30_000, 32_000, 16)
 # How long anything may take that must happen. Only a broken rule waits this long.
-PATIENCE_SECS = 60
+TIMEOUT_SECS = 60
 
 
 class Machine:
@@ -73,7 +73,7 @@ class Machine:
 
 
 def reserve_ports() -> socket.socket:
-    """Listens on the first port of a block, so that no other judge takes the block."""
+    """Listens on the first port of a block, so that no other checker takes the block."""
     for first in PORT_BLOCKS:
         with contextlib.suppress(OSError), contextlib.ExitStack() as undo:
             reservation = undo.enter_context(socket.create_server(("127.0.0.1", first)))
@@ -89,12 +89,12 @@ def keystead(*arguments: object) -> list[str]:
 
 
 def run(command: list[str]) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(command, capture_output=True, text=True, timeout=2 * PATIENCE_SECS)
+    return subprocess.run(command, capture_output=True, text=True, timeout=2 * TIMEOUT_SECS)
 
 
 def http(port: int, path: str, body: str | None = None) -> tuple[int, str]:
     """Returns the status and the body, or the status 0 if there was no answer."""
-    with contextlib.closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_SECS)) as connection:
+    with contextlib.closing(HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_SECS)) as connection:
         try:
             connection.request("POST" if body else "GET", path, body)
             response = connection.getresponse()

@@ -48,25 +48,25 @@ PLANTED = {
 
 def search(steps: RecoverySteps, seed: int, length: int) -> Iterator[str]:
     """Each choice depends on the state at its time, so a seed repeats a run only as far as the timing is the same."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     yield from ["init", "save a", "copy a b c"]
     for _ in range(length):
-        weights, choices = zip(*options(steps, chance), strict=True)
-        yield from parse(chance.choices(choices, weights)[0])
-        if chance.random() < 0.6:
-            yield from [f"pause {chance.choice([0.3, 1, 3])}", "check"]
+        weights, choices = zip(*options(steps, rng), strict=True)
+        yield from parse(rng.choices(choices, weights)[0])
+        if rng.random() < 0.6:
+            yield from [f"pause {rng.choice([0.3, 1, 3])}", "check"]
     yield "repair"
 
 
-def options(steps: RecoverySteps, chance: random.Random) -> Iterator[tuple[float, str]]:
+def options(steps: RecoverySteps, rng: random.Random) -> Iterator[tuple[float, str]]:
     """What can be done now, with weights. Starts and repairs weigh more than faults, so that members often meet."""
     world = steps.world
     serving = [host for host in world.hosts if host in world.serving]
-    some = " ".join(host.name for host in chance.sample(world.hosts, chance.randint(1, 3)))
-    snapshot = chance.randrange(len(steps.snapshots))
-    restart = chance.choice(["", f", start {some}", f", start {some}"])
+    some = " ".join(host.name for host in rng.sample(world.hosts, rng.randint(1, 3)))
+    snapshot = rng.randrange(len(steps.snapshots))
+    restart = rng.choice(["", f", start {some}", f", start {some}"])
     yield 1 if serving else 4, "repair"
-    yield 2, f"{chance.choice(['kill', 'stop'])} {some}"
+    yield 2, f"{rng.choice(['kill', 'stop'])} {some}"
     yield 2, f"wipe {some}{restart}"
     yield 3, f"revert {some}{restart}"
     yield 2.5, f"restore {some} {snapshot}{restart}"

@@ -12,7 +12,7 @@ from deployment import FORCE, SETTINGS, USER, Host
 from gateway import Json
 from histories import Histories, Volume
 from ledger import PREFIX, PROGRESS, BrokenRule, Write
-from programs import PATIENCE_SECS, keystead, run
+from programs import TIMEOUT_SECS, keystead, run
 
 BUMP = ["--bump-revision=1000000000", "--mark-compacted"]
 # How long the operator waits for members before it treats them as lost. If that is too short, it only repairs more.
@@ -52,7 +52,7 @@ class RecoverySteps:
             host.install(directory / host.member)
             host.start()
         user = ["cert", "user", directory, USER, "--prefix", PREFIX, "--gateway"]
-        self._must(run(self._deployment.as_admin(f"--command-timeout={PATIENCE_SECS}s", *user)))
+        self._must(run(self._deployment.as_admin(f"--command-timeout={TIMEOUT_SECS}s", *user)))
         self.world.expect(lambda: all(self._volumes[host].head.parent for host in hosts), "the cluster does not start")
 
     def save(self, host: Host) -> None:
@@ -73,7 +73,7 @@ class RecoverySteps:
         self.stop(host)
         # Without reads in the meantime, so that `others` is what the command has seen.
         command = run(keystead("recover", "--config-file", host.config, "--yes"))
-        if not self.world.tell(command):
+        if not self.world.record(command):
             return False
         head = self._volumes[host].head
         for other in self.world.hosts:
@@ -121,7 +121,7 @@ class RecoverySteps:
             for _, other in self.world.splits():
                 self.take(f"stop {other}")
             serving = [host for host in hosts if host in self.world.serving]
-            if serving == hosts and self.world.tell(self._deployment.status("admin")):
+            if serving == hosts and self.world.record(self._deployment.status("admin")):
                 self.world.counts["repairs"] += 1
                 return
             if not serving:
@@ -225,11 +225,11 @@ class RecoverySteps:
     def _operate(self, command: list[str]) -> bool:
         """Runs a command while the application goes on, and returns whether it succeeded."""
         process = self.world.machine.begin(command)
-        self.world.wait(lambda: process.poll() is not None, 2 * PATIENCE_SECS)
+        self.world.wait(lambda: process.poll() is not None, 2 * TIMEOUT_SECS)
         process.kill()
         output, errors = process.communicate()
-        return self.world.tell(subprocess.CompletedProcess(command, process.returncode, output, errors))
+        return self.world.record(subprocess.CompletedProcess(command, process.returncode, output, errors))
 
     def _must(self, command: subprocess.CompletedProcess[str]) -> None:
-        if not self.world.tell(command):
+        if not self.world.record(command):
             raise BrokenRule(PROGRESS, f"a command of the manual has failed: {command.stderr}")

@@ -8,17 +8,17 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-import recorder
+import backup_agent
 from cluster import Cluster
 from gateway import encode, prefixed
 from ledger import ONE_PRIMARY, PROGRESS, WHOLE_STATE, BrokenRule
-from programs import ORACLE, PATIENCE_SECS, keystead, run
+from programs import ORACLE, TIMEOUT_SECS, keystead, run
 from world import FOLLOWING, Known, World
 
 # How long a step waits for a command that a fault may block. A promotion goes on without its command.
 BLOCKED_SECS = 3
 BUMP = ["--bump-revision=1000000", "--mark-compacted"]
-# Values that make a load long, and push the log out. The judge does not track them.
+# Values that make a load long, and push the log out. The checker does not track them.
 BALLAST, BALLAST_VALUES, BALLAST_BYTES = "ballast/", 24, 256 << 10
 # A quota that ends a load in the middle of the ballast.
 TIGHT_QUOTA_BYTES = 3 << 20
@@ -40,7 +40,7 @@ class Steps:
 
     # Making clusters
 
-    def found(self, cluster: Cluster, kind: str = "keystead") -> None:
+    def bootstrap(self, cluster: Cluster, kind: str = "keystead") -> None:
         """Starts a primary with an empty directory."""
         cluster.erase()
         cluster.is_etcd, cluster.source = kind == "etcd", None
@@ -64,7 +64,7 @@ class Steps:
 
     def save(self, cluster: Cluster) -> None:
         file = self.world.machine.directory / f"snapshot-{len(self.snapshots)}.db"
-        if self.world.tell(run(cluster.command("snapshot", "save", file))):
+        if self.world.record(run(cluster.command("snapshot", "save", file))):
             self.snapshots.append(file)
 
     def restore(self, cluster: Cluster, origin: str, bump: str = "") -> None:
@@ -77,11 +77,11 @@ class Steps:
             program = [str(ORACLE / "etcdutl")] if cluster.is_etcd else keystead()
             restore = run([*program, "snapshot", "restore", str(self.snapshots[-1]), *flags])
         else:
-            restore = self.world.recorder.restore(*flags)
-        if not self.world.tell(restore):
+            restore = self.world.agent.restore(*flags)
+        if not self.world.record(restore):
             if origin == "snapshot":
                 raise BrokenRule(PROGRESS, "a snapshot cannot be restored")
-            return self.found(cluster)
+            return self.bootstrap(cluster)
         self._known[cluster] = Known(may_fork=True)
         cluster.start()
         if not cluster.is_etcd:
@@ -95,15 +95,15 @@ class Steps:
         self._known[cluster].may_take_over = True
         cluster.link.trap(" ".join(trap))
         command = self.world.machine.begin(cluster.command("standby", "promote"))
-        self.world.wait(lambda: command.poll() is not None or cluster.link.has_sprung, self._limit_secs(cluster))
-        if cluster.link.has_sprung:
+        self.world.wait(lambda: command.poll() is not None or cluster.link.has_trapped, self._limit_secs(cluster))
+        if cluster.link.has_trapped:
             self.world.counts["interrupted promotions"] += 1
             if not cluster.status()["promotion"] and cluster.health() in FOLLOWING:
                 raise BrokenRule(ONE_PRIMARY, f"the status of {cluster} does not show its promotion")
         cluster.link.trap(None)
         command.kill()
         output, errors = command.communicate()
-        self.world.tell(subprocess.CompletedProcess(command.args, command.returncode, output, errors))
+        self.world.record(subprocess.CompletedProcess(command.args, command.returncode, output, errors))
         self.world.counts["promotions"] += command.returncode == 0
 
     def force(self, cluster: Cluster, bump: str = "1000000") -> None:
@@ -111,7 +111,7 @@ class Steps:
         known, before = self._known[cluster], cluster.status()
         forced = cluster.standby("promote", "--force", f"--bump-revision={bump}")
         may_be_undo = bump == "0" and before["role"] in ("demoted", "primary")
-        if not self.world.tell(forced):
+        if not self.world.record(forced):
             if known.head and before["role"] != "primary" and not may_be_undo:
                 raise BrokenRule(WHOLE_STATE, f"{cluster} had {known.head}, and cannot be promoted")
             return
@@ -138,13 +138,13 @@ class Steps:
         is_stuck = [one for one in self.world.running() if one.source is cluster and not one.link.is_whole]
         promotions = [one.status()["promotion"] for one in is_stuck]
         if any(promotion and promotion["id"][8:] in claims for promotion in promotions):
-            self.world.tell(run(cluster.command("alarm", "disarm")))
+            self.world.record(run(cluster.command("alarm", "disarm")))
             self._end_promotions(lambda promotion: promotion[8:] in claims)
         return None
 
     def abort(self, cluster: Cluster) -> None:
         aborted = run(cluster.command(f"--command-timeout={self._limit_secs(cluster)}s", "standby", "abort"))
-        if self.world.tell(aborted) or "can no longer finish" in aborted.stderr:
+        if self.world.record(aborted) or "can no longer finish" in aborted.stderr:
             self._known[cluster].may_take_over = False
             self.world.counts["aborts"] += 1
 
@@ -155,12 +155,12 @@ class Steps:
         self._known[cluster].may_take_over = False
 
     def demote(self, cluster: Cluster) -> None:
-        self.world.tell(cluster.standby("demote"))
+        self.world.record(cluster.standby("demote"))
 
     def resume(self, cluster: Cluster) -> None:
         known = self._known[cluster]
         known.is_held, known.may_drop = False, known.may_drop or cluster.status()["held"]
-        self.world.tell(cluster.standby("resume"))
+        self.world.record(cluster.standby("resume"))
 
     def switch(self, cluster: Cluster) -> None:
         """A planned promotion, which must succeed if the standby follows a healthy source."""
@@ -220,17 +220,17 @@ class Steps:
         quota_bytes, cluster.quota_bytes = cluster.quota_bytes, TIGHT_QUOTA_BYTES
         cluster.link.heal()
         cluster.start()
-        self.world.wait(lambda: "NOSPACE" in str(cluster.status()["problem"]), PATIENCE_SECS)
+        self.world.wait(lambda: "NOSPACE" in str(cluster.status()["problem"]), TIMEOUT_SECS)
         cluster.link.cut()
         cluster.quota_bytes = quota_bytes
         self.restart(cluster)
-        self.world.tell(run(cluster.command("alarm", "disarm")))
+        self.world.record(run(cluster.command("alarm", "disarm")))
         self.world.counts["half loads"] += cluster.status()["role"] == "loading"
         source.call("kv/deleterange", **prefixed(BALLAST))
 
     def backup(self, action: str) -> None:
-        """Does `start`, `kill`, `empty`, `cut` or `heal` to the recorder."""
-        for target in self.world.recorder.links if action in ("cut", "heal") else [self.world.recorder]:
+        """Does `start`, `kill`, `empty`, `cut` or `heal` to the backup agent."""
+        for target in self.world.agent.links if action in ("cut", "heal") else [self.world.agent]:
             getattr(target, action)()
 
     # Waiting and checking
@@ -239,17 +239,17 @@ class Steps:
         self.world.wait(lambda: False, float(secs))
 
     def check(self) -> None:
-        self.world.check_signs()
+        self.world.check_monitoring()
 
     def until(self, subject: Cluster | str, *words: str) -> None:
-        """Waits for a cluster's health, for a cluster or the `recorder` to be `current`, or for the `bug` to be `hit`."""
+        """Waits for a cluster's health, for a cluster or the `agent` to be `current`, or for the `bug` to be `hit`."""
         now = time.monotonic()
 
         def is_reached() -> bool:
             if subject == "bug":
                 return self.world.machine.has_hit_bug()
             if not isinstance(subject, Cluster):
-                return self.world.recorder.lag_secs() < time.monotonic() - now - recorder.SLACK_SECS
+                return self.world.agent.lag_secs() < time.monotonic() - now - backup_agent.SLACK_SECS
             known = self._known[subject]
             if words == ("current",):
                 return bool(known.head and known.head.committed > now) and not subject.status()["problem"]
@@ -258,7 +258,7 @@ class Steps:
         self.world.expect(is_reached, f"{subject} has not become {' '.join(words)}")
 
     def _limit_secs(self, cluster: Cluster) -> int:
-        return PATIENCE_SECS if self.world.reachable_source(cluster) else BLOCKED_SECS
+        return TIMEOUT_SECS if self.world.reachable_source(cluster) else BLOCKED_SECS
 
     def _can_switch(self, cluster: Cluster) -> bool:
         """Whether nothing stands in the way of a promotion."""

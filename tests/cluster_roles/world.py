@@ -1,22 +1,22 @@
-"""Three clusters and a recorder, the client that reads and writes at all of them, and the rules that it checks."""
+"""Three clusters and a backup agent, the client that reads and writes at all of them, and the rules that it checks."""
 
 import time
 from dataclasses import dataclass
 from functools import partial
 from math import inf
 
+from backup_agent import BackupAgent
 from cluster import Cluster
 from ledger import NO_LAG, ONE_PRIMARY, WHOLE_STATE, BrokenRule, Write
 from observer import Observer
 from programs import Machine, metric
-from recorder import Recorder
 
 FOLLOWING = ("ROLE STANDBY", "ROLE LOADING")
 
 
 @dataclass
 class Known:
-    """What the judge knows of a cluster since its directory was made."""
+    """What the checker knows of a cluster since its directory was made."""
 
     # The last state that it served.
     head: Write | None = None
@@ -37,10 +37,10 @@ class World(Observer):
         super().__init__(machine, seed)
         self.clusters = [Cluster(name, machine) for name in "abc"]
         self.known = {cluster: Known() for cluster in self.clusters}
-        self.recorder = Recorder(machine, self.clusters, self.ledger)
+        self.agent = BackupAgent(machine, self.clusters, self.ledger)
 
     def close(self) -> None:
-        self.recorder.close()
+        self.agent.close()
         for cluster in self.clusters:
             cluster.link.close()
 
@@ -60,15 +60,15 @@ class World(Observer):
             if head:
                 self._write(cluster, head)
 
-    def check_signs(self) -> None:
+    def check_monitoring(self) -> None:
         """Checks what an operator's monitoring shows."""
         for cluster in self.running():
-            self.check_sign(ONE_PRIMARY, partial(self._hidden_rival, cluster))
-            self.check_sign(WHOLE_STATE, partial(self._hidden_loss, cluster))
-        if self.recorder.runs:
-            self.check_sign(NO_LAG, self.recorder.lie)
-            self.counts["backups without lag"] += self.recorder.lag_secs() < 3
-        self.recorder.check_retention()
+            self.check_eventually(ONE_PRIMARY, partial(self._hidden_rival, cluster))
+            self.check_eventually(WHOLE_STATE, partial(self._hidden_loss, cluster))
+        if self.agent.runs:
+            self.check_eventually(NO_LAG, self.agent.staleness)
+            self.counts["backups without lag"] += self.agent.lag_secs() < 3
+        self.agent.check_retention()
 
     def check_leases_ended(self, cluster: Cluster) -> None:
         """After lost writes, the keys of a lease stay until it expires, and its client learns that it is over."""
@@ -107,7 +107,7 @@ class World(Observer):
 
     def _write(self, cluster: Cluster, head: Write) -> None:
         known = self.known[cluster]
-        lease = cluster.grant() if self._chance.random() < 0.2 else 0
+        lease = cluster.grant() if self._rng.random() < 0.2 else 0
         write = self.ledger.draft(head, cluster.name, lease)
         if not cluster.write(write, head):
             return

@@ -1,4 +1,4 @@
-"""Three members, and the judge's own view of the lock's queue."""
+"""Three members, and the checker's own view of the lock's queue."""
 
 import contextlib
 import itertools
@@ -13,7 +13,7 @@ from journal import Attempt, Journal
 
 import keystead
 
-LOCK = "judged"
+LOCK = "checked"
 # Below the ports that the system assigns, so that a killed member finds its port free.
 PEER_PORTS = range(28_000, 30_000)
 
@@ -84,6 +84,6 @@ def free_ports(count: int) -> list[int]:
             return True
         return False
 
-    # Judges that start together have different process ids, and so try different ports.
+    # Checkers that start together have different process ids, and so try different ports.
     ports = (PEER_PORTS[(os.getpid() * 7 + offset) % len(PEER_PORTS)] for offset in range(len(PEER_PORTS)))
     return list(itertools.islice(filter(is_free, ports), count))

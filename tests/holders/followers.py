@@ -38,7 +38,7 @@ from relay import Mode, Relay
 import keystead
 
 # For a busy machine. A run without a violation never waits this long.
-PATIENCE_SECS = 120
+TIMEOUT_SECS = 120
 CLOSED = ["resolver", "cache", "observer", "registration", "candidate"]
 NUMBERS = ["0", "-0.0", "1.10", "1E2", "1e-7", "18446744073709551616", "0.1000000000000000055", "-9007199254740993"]
 STRINGS = ['""', '"a b"', '"é✓𝄞"', r'"\u00e9\ud834\udd1e"', r'"\"\\\/\n\u0000"', '"<&>"']
@@ -48,15 +48,15 @@ class ViolationError(Exception):
     """An object is not current and does not report that, or has ended."""
 
 
-def generated_json(chance: random.Random, depth: int = 3) -> str:
+def generated_json(rng: random.Random, depth: int = 3) -> str:
     """JSON that parsing and printing would change: in its numbers, escapes, spaces and the order of its fields."""
     if depth == 0:
-        return chance.choice([*NUMBERS, *STRINGS, "true", "null"])
-    values = [generated_json(chance, chance.randrange(depth)) for _ in range(chance.randint(3, 6))]
-    comma = chance.choice([",", ", "])
-    if chance.random() < 0.3:
+        return rng.choice([*NUMBERS, *STRINGS, "true", "null"])
+    values = [generated_json(rng, rng.randrange(depth)) for _ in range(rng.randint(3, 6))]
+    comma = rng.choice([",", ", "])
+    if rng.random() < 0.3:
         return f"[{comma.join(values)}]"
-    names = chance.sample("abcdefé", len(values))
+    names = rng.sample("abcdefé", len(values))
     return "{" + comma.join(f'"{name}":{value}' for name, value in zip(names, values, strict=True)) + "}"
 
 
@@ -96,10 +96,10 @@ class Scenario:
     """One member behind a relay, and the values that the followers should have."""
 
     def __init__(self, server: keystead.Server, relay: Relay, seed: int) -> None:
-        self.server, self.relay, self.chance = server, relay, random.Random(seed)
+        self.server, self.relay, self.rng = server, relay, random.Random(seed)
         self.followers: list[Follower] = []
         self.version, self.metadata = 0, ""
-        self.registered = generated_json(self.chance)
+        self.registered = generated_json(self.rng)
         with server.client() as client:
             client.put("metadata", self.registered)
             for name in ("root", "follower"):
@@ -108,12 +108,12 @@ class Scenario:
                 client.auth.grant_role(name, name)
             client.auth.grant_permission("follower", "readwrite", prefix="")
             client.auth.enable()
-        self.root = server.client(user="root", password="secret", deadline=PATIENCE_SECS)
+        self.root = server.client(user="root", password="secret", deadline=TIMEOUT_SECS)
         self.change()
 
     def change(self) -> None:
         """Gives everything that the followers read a new value."""
-        self.version, self.metadata = self.version + 1, generated_json(self.chance)
+        self.version, self.metadata = self.version + 1, generated_json(self.rng)
         address = f"127.0.0.1:{self.version}"
         self.root.put("services/api/only", f'{{"Op":0,"Addr":"{address}","Metadata":{self.metadata}}}')
         self.root.put("config/value", str(self.version))
@@ -142,7 +142,7 @@ class Scenario:
 
     def expect(self, what: str, exceptions: Callable[[Follower], list[str]], *, may_end: bool = False) -> None:
         """Waits until no follower has `exceptions`."""
-        deadline = time.monotonic() + PATIENCE_SECS
+        deadline = time.monotonic() + TIMEOUT_SECS
         for follower in self.followers:
             while names := exceptions(follower):
                 has_ended = not may_end and ("ended" in follower.states.values() or follower.process.poll() is not None)

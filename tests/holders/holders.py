@@ -121,9 +121,9 @@ class ShellHolder(Holder):
     def finish(self) -> None:
         self._finished.touch()
 
-    def cancel(self, chance: random.Random) -> None:
+    def cancel(self, rng: random.Random) -> None:
         if self._process:
-            self._process.send_signal(chance.choice([signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1]))
+            self._process.send_signal(rng.choice([signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1]))
 
     def exit(self) -> None:
         if self._process:

@@ -1,6 +1,6 @@
 """What the holders did. All holders write to one pipe, so the journal has their events in the true order.
 
-The judge writes one command a line to a holder:
+The checker writes one command a line to a holder:
 
     take NUMBER LIMIT_MS    ask for the lock, without a limit if it is 0, and work while it is held
     finish                  end the work
@@ -23,7 +23,7 @@ NEVER = inf
 
 @dataclass
 class Attempt:
-    """One request for the lock, and the work under it. Times are of the judge's monotonic clock."""
+    """One request for the lock, and the work under it. Times are of the checker's monotonic clock."""
 
     number: int
     holder: str
@@ -66,7 +66,7 @@ class Journal:
     def note(self, text: str) -> None:
         self._lines.append((time.monotonic(), text))
 
-    def story(self, since: float) -> str:
+    def trace(self, since: float) -> str:
         return "\n".join(f"{at - since:7.3f}  {line}" for at, line in self._lines if at >= since)
 
     def _read(self, descriptor: int) -> None:

@@ -16,7 +16,7 @@ from relay import Mode
 import keystead
 
 # The limit of every wait that must end, with room for a loaded machine.
-PATIENCE_SECS = 60
+TIMEOUT_SECS = 60
 # The limit of a rival that does not wait for ever.
 LIMIT_MS = 1500
 
@@ -33,7 +33,7 @@ class Round:
     def __init__(self, plan: Plan, holders: dict[str, Holder], cluster: Cluster, journal: Journal, seed: str) -> None:
         self._plan, self._cluster, self._journal = plan, cluster, journal
         self._holder, self._rival = holders[plan.holder], holders[plan.rival]
-        self._chance = random.Random(seed)
+        self._rng = random.Random(seed)
         self._first = len(journal.attempts)
         self._members_were_healthy = True
         self._operators: list[subprocess.Popen[bytes]] = []
@@ -46,16 +46,16 @@ class Round:
         if self._rival.needs_start():
             first = self._take_free_lock(self._rival)
             self._rival.finish()
-            within(PATIENCE_SECS, lambda: first.vacated < NEVER)
+            within(TIMEOUT_SECS, lambda: first.vacated < NEVER)
         self._held = self._take_free_lock(self._holder)
         if "isolate_rival" in self._plan.faults:
             self._rival.cut(self._mode())
         self._waiting = self._rival.take(LIMIT_MS if self._plan.rival_gives_up else 0)
         if self._plan.rival_gives_up:
-            self._last(PATIENCE_SECS)
+            self._last(TIMEOUT_SECS)
         for name in self._plan.faults:
             # Short pauses meet an acquisition in its course, long ones a holder that watches its key.
-            time.sleep(self._chance.uniform(0, self._chance.choice([0.02, 0.3, 1.0])))
+            time.sleep(self._rng.uniform(0, self._rng.choice([0.02, 0.3, 1.0])))
             self._journal.note(f"fault: {name}")
             FAULTS[name](self)
         within(self._until - time.monotonic(), lambda: min(self._waiting.began, self._waiting.done) < NEVER)
@@ -71,7 +71,7 @@ class Round:
         raise TimeoutError(f"{holder.name} did not get the free lock")
 
     def _answered(self, attempt: Attempt) -> bool:
-        return within(PATIENCE_SECS, lambda: min(attempt.began, attempt.done) < NEVER)
+        return within(TIMEOUT_SECS, lambda: min(attempt.began, attempt.done) < NEVER)
 
     def _repair(self) -> list[Attempt]:
         self._journal.note("repair")
@@ -80,7 +80,7 @@ class Round:
         for holder in (self._holder, self._rival):
             holder.heal()
             holder.finish()
-        if not within(PATIENCE_SECS, lambda: all(attempt.done < NEVER for attempt in attempts)):
+        if not within(TIMEOUT_SECS, lambda: all(attempt.done < NEVER for attempt in attempts)):
             self._journal.note("an attempt has not ended")
         for operator in self._operators:
             operator.kill()
@@ -94,7 +94,7 @@ class Round:
         self._until = max(self._until, time.monotonic() + secs)
 
     def _mode(self) -> Mode:
-        return self._chance.choice([Mode.CUT, Mode.SWALLOW, Mode.HOLD])
+        return self._rng.choice([Mode.CUT, Mode.SWALLOW, Mode.HOLD])
 
     def finish(self) -> None:
         self._holder.finish()
@@ -119,9 +119,9 @@ class Round:
 
     def kill_majority(self) -> None:
         self._members_were_healthy = False
-        for member in self._chance.sample(self._cluster.members, 2):
+        for member in self._rng.sample(self._cluster.members, 2):
             member.kill()
-        self._last(self._chance.uniform(0, 1.5 * TTL_SECS))
+        self._last(self._rng.uniform(0, 1.5 * TTL_SECS))
 
     def kill_holder(self) -> None:
         self._holder.kill()
@@ -132,11 +132,11 @@ class Round:
         self._last(3 * TTL_SECS)
 
     def cancel_holder(self) -> None:
-        self._holder.cancel(self._chance)
+        self._holder.cancel(self._rng)
         self._last(1.5)
 
     def cancel_rival(self) -> None:
-        self._rival.cancel(self._chance)
+        self._rival.cancel(self._rng)
         self._last(0.5)
 
     def release(self) -> None:

@@ -21,7 +21,7 @@ from typing import Any
 PAGE = (Path(__file__).parents[2] / "docs/migration.md").read_text()
 # Patroni demotes its leader when a request has failed for RETRY_SECS. That leaves a busy machine time for the rollback.
 TTL_SECS, RETRY_SECS, LOOP_SECS = 50, 24, 2
-PATIENCE_SECS = 180
+TIMEOUT_SECS = 180
 LEADER_KEY = "/service/db/leader"
 MEMBERS = (1, 2, 3)
 CERTIFICATES = """
@@ -159,7 +159,7 @@ def stop(process: subprocess.Popen[bytes]) -> None:
     """Patroni stops its PostgreSQL only after SIGTERM."""
     process.terminate()
     try:
-        process.wait(PATIENCE_SECS)
+        process.wait(TIMEOUT_SECS)
     except subprocess.TimeoutExpired:
         process.kill()
         process.wait()
@@ -176,7 +176,7 @@ def free_ports(count: int) -> int:
 
 
 def eventually(condition: Callable[[], object]) -> None:
-    deadline, cause = time.monotonic() + PATIENCE_SECS, "the condition is false"
+    deadline, cause = time.monotonic() + TIMEOUT_SECS, "the condition is false"
     while time.monotonic() < deadline:
         try:
             if condition():

@@ -5,7 +5,7 @@ import { after, test } from "node:test";
 import { chromium } from "playwright-core";
 
 import { Cluster } from "./cluster.js";
-import { PATIENCE_MS, eventually, findProgram, skip } from "./programs.js";
+import { TIMEOUT_MS, eventually, findProgram, skip } from "./programs.js";
 
 /** @import { BrowserContext, Locator, Page } from "playwright-core" */
 /** @import { Kind, Options } from "./cluster.js" */
@@ -86,10 +86,10 @@ export function scenario(name, { ways = WAYS, inShortRun = 2, failsRequests = fa
 /** @param {string} executablePath */
 async function openWindow(executablePath) {
   const args = ["--disable-gpu", "--disable-quic", `--disable-features=${UNWANTED_FEATURES.join(",")}`];
-  const browser = await chromium.launch({ executablePath, args, timeout: 2 * PATIENCE_MS });
+  const browser = await chromium.launch({ executablePath, args, timeout: 2 * TIMEOUT_MS });
   const viewport = { width: 1024, height: 640 };
   const context = await browser.newContext({ viewport, ignoreHTTPSErrors: true, reducedMotion: "reduce" });
-  context.setDefaultTimeout(PATIENCE_MS);
+  context.setDefaultTimeout(TIMEOUT_MS);
   context.on("console", (message) => {
     if (["error", "warning"].includes(message.type())) problems.push(`${message.text()} at ${message.location().url}`);
   });

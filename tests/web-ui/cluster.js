@@ -107,8 +107,8 @@ export class Cluster {
     const endpoints = args.some((arg) => arg.startsWith("--endpoints="))
       ? []
       : [`--endpoints=${this.members.map(({ url }) => url).join(",")}`];
-    const patience = ["--command-timeout=60s", "--dial-timeout=20s"];
-    return new Program(this.t, KEYSTEAD, [...endpoints, ...patience, ...this.credentials, ...args]);
+    const timeouts = ["--command-timeout=60s", "--dial-timeout=20s"];
+    return new Program(this.t, KEYSTEAD, [...endpoints, ...timeouts, ...this.credentials, ...args]);
   }
 
   /** Runs a command once, and returns its output. @param {string[]} args */

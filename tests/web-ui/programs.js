@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 /** @import { TestContext } from "node:test" */
 
 /** The limit of every wait. On an overloaded machine any process may stand still for many seconds. */
-export const PATIENCE_MS = 90_000;
+export const TIMEOUT_MS = 90_000;
 
 const REPOSITORY = join(import.meta.dirname, "../..");
 export const KEYSTEAD = process.env.KEYSTEAD_BIN ?? join(REPOSITORY, "target/debug/keystead");
@@ -66,7 +66,7 @@ export class Program {
  * @param {() => T | Promise<T>} check
  */
 export async function eventually(check) {
-  const deadline = Date.now() + PATIENCE_MS;
+  const deadline = Date.now() + TIMEOUT_MS;
   for (;;) {
     try {
       return await check();

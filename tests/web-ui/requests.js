@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
 
-import { PATIENCE_MS, eventually } from "./programs.js";
+import { TIMEOUT_MS, eventually } from "./programs.js";
 
 /** @import { IncomingMessage, OutgoingHttpHeaders } from "node:http" */
 
@@ -36,7 +36,7 @@ export function send(...args) {
  * @param {{ json?: object, headers?: OutgoingHttpHeaders }} [options]
  */
 export async function sendOnce(link, path, { json, headers } = {}) {
-  const options = { method: json ? "POST" : "GET", headers, agent: false, signal: AbortSignal.timeout(PATIENCE_MS) };
+  const options = { method: json ? "POST" : "GET", headers, agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) };
   const sent = request(new URL(path, link), options);
   sent.on("upgrade", (answer, socket) => {
     socket.destroy();

@@ -24,13 +24,13 @@ import pytest
 from keystead import AsyncClient, Client, ClientOptions, ConnectOptions, Server, ServerStartError
 
 # A generous limit for a busy machine; no step normally takes a tenth of it.
-PATIENCE = 60.0
+TIMEOUT_SECS = 60.0
 
 
 def wait_until(holds: Callable[[], bool], what: str) -> None:
     begin = time.monotonic()
     while not holds():
-        assert time.monotonic() - begin < PATIENCE, f"not within {PATIENCE} s: {what}"
+        assert time.monotonic() - begin < TIMEOUT_SECS, f"not within {TIMEOUT_SECS} s: {what}"
         time.sleep(0.005)
 
 
@@ -51,7 +51,7 @@ def is_gone(pid: int) -> bool:
 def listens(endpoint: str) -> bool:
     host, port = endpoint.removeprefix("http://").split(":")
     try:
-        socket.create_connection((host, int(port)), timeout=PATIENCE).close()
+        socket.create_connection((host, int(port)), timeout=TIMEOUT_SECS).close()
     except ConnectionRefusedError:
         return False
     return True
@@ -295,7 +295,7 @@ def test_the_binary_comes_from_the_argument_then_the_variable_then_the_package_t
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def started() -> str:
-        server = Server(start_timeout=PATIENCE)
+        server = Server(start_timeout=TIMEOUT_SECS)
         with pytest.raises(ServerStartError) as raised:
             server.start()
         server.close()

@@ -7,14 +7,14 @@ import shutil
 import keystead
 
 # A generous limit for a busy machine; no step normally takes a tenth of it.
-PATIENCE = 60.0
+TIMEOUT_SECS = 60.0
 
 Copy = dict[bytes, bytes]
 
 
 def follow(copy: Copy, watch: keystead.Watch) -> keystead.Notice:
     """Reads the next notice of the watch, applies it to `copy` and returns it."""
-    notice = watch.next(PATIENCE)
+    notice = watch.next(TIMEOUT_SECS)
     assert notice is not None
     if isinstance(notice, keystead.Reset):
         if notice.page == 0:

@@ -11,12 +11,12 @@ from ledger import NO_LAG, BrokenRule, Ledger, Write
 from link import Link
 from programs import Machine, keystead, metric, run
 
-NAME = "recorder"
+NAME = "agent"
 # How much older than its lag a backup may be: a feed confirms twice a second that it has everything.
 SLACK_SECS = 2
 
 
-class Recorder:
+class BackupAgent:
     def __init__(self, machine: Machine, clusters: list[Cluster], ledger: Ledger) -> None:
         self.place = machine.directory / "backup"
         self.links = [Link(cluster.port) for cluster in clusters]
@@ -59,7 +59,7 @@ class Recorder:
         lag = metric(self._port, "keystead_backup_lag_seconds")
         return inf if lag is None else lag
 
-    def lie(self) -> str | None:
+    def staleness(self) -> str | None:
         """Restores the backup, and says in what way it is older than its lag."""
         promised = time.monotonic() - self.lag_secs() - SLACK_SECS
         due = [write for write in self._ledger.writes[1:] if write.committed < promised]

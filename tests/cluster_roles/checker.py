@@ -48,7 +48,7 @@ def main() -> None:
     runs = chosen_runs(options)
     counts, failures = Counter[str](), 0
     with ThreadPoolExecutor(options.jobs or len(runs)) as pool:
-        for outcome in pool.map(partial(judge, is_verbose=options.verbose), runs):
+        for outcome in pool.map(partial(execute, is_verbose=options.verbose), runs):
             counts.update(outcome or {})
             failures += outcome is None
     summary = ", ".join(f"{count} {what}" for what, count in sorted(counts.items()) if count)
@@ -62,9 +62,9 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seeds", type=int, help="search with this many seeds")
     parser.add_argument("--seed", type=int, default=os.environ.get("KEYSTEAD_SEED"), help="the first of them")
     parser.add_argument("--length", type=int, default=25, help="the random choices of each seed")
-    parser.add_argument("--steps", help="run this schedule, such as 'found a, follow b a, force b, check'")
+    parser.add_argument("--steps", help="run this schedule, such as 'bootstrap a, follow b a, force b, check'")
     parser.add_argument("--jobs", type=int, help="how many runs go side by side; by default all")
-    parser.add_argument("--verbose", action="store_true", help="print the story of a run that passes too")
+    parser.add_argument("--verbose", action="store_true", help="print the trace of a run that passes too")
     return parser.parse_args()
 
 
@@ -90,8 +90,8 @@ def chosen_runs(options: argparse.Namespace) -> list[Run]:
     return runs
 
 
-def judge(run: Run, is_verbose: bool) -> Counter[str] | None:
-    """Returns what has happened, or `None` if the run has failed. Then its story is printed, and its logs are kept."""
+def execute(run: Run, is_verbose: bool) -> Counter[str] | None:
+    """Returns what has happened, or `None` if the run has failed. Then its trace is printed, and its logs are kept."""
     machine = Machine(Path(tempfile.mkdtemp(prefix="keystead-roles-")), run.planted)
     steps = RecoverySteps(Histories(machine, run.seed)) if run.is_recovery else Steps(World(machine, run.seed))
     world, broken = steps.world, None
@@ -110,7 +110,7 @@ def judge(run: Run, is_verbose: bool) -> Counter[str] | None:
         failure = "" if is_found else f"The bug has not broken the rule that {rule}. {failure}"
     if failure or is_verbose:
         verdict = f"FAILED, see {machine.directory}. {failure}" if failure else f"passed. {broken or ''}"
-        print("\n".join([*world.story, f"roles: {run.name} {verdict}\n"]), flush=True)
+        print("\n".join([*world.trace, f"roles: {run.name} {verdict}\n"]), flush=True)
     if failure:
         return None
     shutil.rmtree(machine.directory)

@@ -47,7 +47,7 @@ PLANTED = {
 
 def main() -> None:
     options = parse_options()
-    # The judge's own client warns of every killed member.
+    # The checker's own client warns of every killed member.
     logging.disable()
     journal = Journal()
     cluster = Cluster(options.etcd, journal)
@@ -111,13 +111,11 @@ def schedule(options: argparse.Namespace, names: list[str]) -> list[Plan]:
         return [PLANTED[options.planted][0]]
     if not options.rounds:
         return [plan for plan in FIXED if plan.holder in names and plan.rival in names]
-    chance = random.Random(options.seed)
+    rng = random.Random(options.seed)
 
     def plan() -> Plan:
-        holder, rival = chance.sample(names, 2)
-        return Plan(
-            holder, rival, chance.sample(list(FAULTS), chance.choice([0, 1, 1, 2, 2, 3])), chance.random() < 0.3
-        )
+        holder, rival = rng.sample(names, 2)
+        return Plan(holder, rival, rng.sample(list(FAULTS), rng.choice([0, 1, 1, 2, 2, 3])), rng.random() < 0.3)
 
     return [plan() for _ in range(options.rounds)]
 
@@ -133,7 +131,7 @@ def play(
         except TimeoutError as error:
             violations = [str(error)]
         if options.verbose or (violations and not options.planted):
-            print(f"round {number} of seed {options.seed}: {plan}", journal.story(began), *violations, sep="\n")
+            print(f"round {number} of seed {options.seed}: {plan}", journal.trace(began), *violations, sep="\n")
         if violations:
             return violations
     return []
