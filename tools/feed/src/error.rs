@@ -8,7 +8,7 @@ use keystead_server::snapshot::FileError;
 pub enum FeedError {
     /// The source cannot continue from this position. Take a snapshot.
     #[error("a new snapshot is needed: {0}")]
-    NeedsSnapshot(Why),
+    NeedsSnapshot(GapReason),
     /// No member responded, or the one that did has no quorum. The next attempt may use another endpoint.
     #[error("the source is not available: {0}")]
     Unreachable(Error),
@@ -28,7 +28,7 @@ pub enum FeedError {
 
 /// Why a source cannot continue from a cursor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Why {
+pub enum GapReason {
     /// The member has purged that part of its log, or the cluster was promoted since. The text is the member's.
     #[error("{0}")]
     Log(String),
@@ -64,8 +64,8 @@ impl FeedError {
     }
 }
 
-impl From<Why> for FeedError {
-    fn from(why: Why) -> Self {
+impl From<GapReason> for FeedError {
+    fn from(why: GapReason) -> Self {
         Self::NeedsSnapshot(why)
     }
 }

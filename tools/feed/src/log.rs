@@ -7,8 +7,8 @@ use keystead_proto::replication::{Batch, ChangesRequest};
 use tokio::time::timeout;
 
 use crate::cursor::end;
-use crate::error::{FeedError, RENEWALS, Why};
-use crate::patience::Patience;
+use crate::error::{FeedError, GapReason, RENEWALS};
+use crate::idle_timeout::IdleTimeout;
 
 /// Reads the log after a cursor.
 pub(crate) struct Log {
@@ -21,7 +21,7 @@ pub(crate) struct Log {
     stream: Option<RelayedChanges>,
     /// A batch that begins at the cursor and was not returned yet.
     unread: Option<Batch>,
-    patience: Patience,
+    idle_timeout: IdleTimeout,
 }
 
 impl Log {
@@ -33,7 +33,7 @@ impl Log {
             revision: None,
             stream: None,
             unread: None,
-            patience: Patience::default(),
+            idle_timeout: IdleTimeout::default(),
         }
     }
 
@@ -104,7 +104,7 @@ impl Log {
         // Two restored clusters begin with equal entries, so until their first write only the revision tells them apart.
         if is_complete && unchanged.is_some_and(|revision| revision != batch.source_revision) {
             self.stream = None;
-            return Err(Why::Restored.into());
+            return Err(GapReason::Restored.into());
         }
         self.revision = is_complete.then_some(batch.source_revision).or(unchanged);
         self.cursor = end(&batch);
@@ -123,7 +123,7 @@ impl Log {
                 Err(error) => error,
             };
             match gap(&error) {
-                Some(why) if why != Why::Restored && asked < self.endpoints => asked += 1,
+                Some(why) if why != GapReason::Restored && asked < self.endpoints => asked += 1,
                 Some(why) => return Err(why.into()),
                 None => return Err(error.into()),
             }
@@ -143,9 +143,9 @@ impl Log {
                     .await?
             }
         };
-        let problem = match timeout(self.patience.limit(), stream.batch()).await {
+        let problem = match timeout(self.idle_timeout.limit(), stream.batch()).await {
             Ok(Ok(Some(batch))) => {
-                (self.stream, self.patience) = (Some(stream), Patience::default());
+                (self.stream, self.idle_timeout) = (Some(stream), IdleTimeout::default());
                 return Ok(batch);
             }
             Ok(Err(error)) => {
@@ -156,7 +156,7 @@ impl Log {
             }
             Ok(Ok(None)) => "the member closed the change stream",
             Err(_) => {
-                self.patience.exceeded();
+                self.idle_timeout.exceeded();
                 "the member has stopped sending its changes"
             }
         };
@@ -166,12 +166,14 @@ impl Log {
 }
 
 /// Why the member that gave this answer cannot continue. `None` for other errors.
-fn gap(error: &Error) -> Option<Why> {
+fn gap(error: &Error) -> Option<GapReason> {
     match error.code {
-        Code::OutOfRange if error.message.contains("was restored") => Some(Why::Restored),
-        Code::OutOfRange if error.message.contains("another cluster") => Some(Why::OtherCluster),
-        Code::OutOfRange => Some(Why::Log(error.message.clone())),
-        Code::Unimplemented => Some(Why::NoLog),
+        Code::OutOfRange if error.message.contains("was restored") => Some(GapReason::Restored),
+        Code::OutOfRange if error.message.contains("another cluster") => {
+            Some(GapReason::OtherCluster)
+        }
+        Code::OutOfRange => Some(GapReason::Log(error.message.clone())),
+        Code::Unimplemented => Some(GapReason::NoLog),
         _ => None,
     }
 }

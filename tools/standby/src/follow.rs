@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use keystead_client::Client;
 use keystead_client::relay::client_among;
-use keystead_feed::{self as feed, Feed, FeedError, Why};
+use keystead_feed::{self as feed, Feed, FeedError, GapReason};
 use keystead_server::snapshot::UnlinkedFile;
 use keystead_server::standby::StandbyError;
 use tokio::time::{sleep, sleep_until};
@@ -117,12 +117,14 @@ impl<'a> Leader<'a> {
             };
             let batch = match next {
                 Ok(batch) => batch,
-                Err(FeedError::NeedsSnapshot(Why::Restored))
+                Err(FeedError::NeedsSnapshot(GapReason::Restored))
                     if self.has_later_timeline(is_etcd).await =>
                 {
                     return Ok("the source has a later timeline".to_owned());
                 }
-                Err(FeedError::NeedsSnapshot(Why::Restored)) => return Err(Problem::Restored),
+                Err(FeedError::NeedsSnapshot(GapReason::Restored)) => {
+                    return Err(Problem::Restored);
+                }
                 Err(FeedError::NeedsSnapshot(why)) => return Ok(why.to_string()),
                 Err(error) => {
                     progress.lock().feed.set(Some(&error.into()));

@@ -4,29 +4,29 @@
 use std::future::pending;
 use std::time::Duration;
 
-use keystead_feed::Survey;
+use keystead_feed::RolePoller;
 use keystead_proto::internal::Role;
 use tokio::time::sleep;
 use tracing::info;
 
 use crate::member::Member;
 
-/// The pause between two choices. Each only reads the survey's last responses.
+/// The pause between two choices. Each only reads the poller's last responses.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the future is dropped.
 pub(crate) async fn run(member: &Member) {
     let all = &member.source.configured;
-    // The client has accepted the same endpoints, so the survey starts.
-    let survey = (all.endpoints().len() > 1).then(|| Survey::start(all));
-    let Some(Ok(survey)) = survey else {
+    // The client has accepted the same endpoints, so the poller starts.
+    let poller = (all.endpoints().len() > 1).then(|| RolePoller::start(all));
+    let Some(Ok(poller)) = poller else {
         return pending().await;
     };
     loop {
-        member.progress.lock().silent = survey.failure();
-        let responding = survey.matching(|_, _| true).unwrap_or_default();
+        member.progress.lock().silent = poller.failure();
+        let responding = poller.matching(|_, _| true).unwrap_or_default();
         let current = member.source.client();
-        if let Some(wanted) = wanted(member, &survey)
+        if let Some(wanted) = wanted(member, &poller)
             && let Some(endpoints) =
                 changed(all.endpoints(), current.endpoints(), &responding, &wanted)
         {
@@ -41,18 +41,18 @@ pub(crate) async fn run(member: &Member) {
 }
 
 /// The responding endpoints of the cluster to use.
-fn wanted(member: &Member, survey: &Survey) -> Option<Vec<String>> {
+fn wanted(member: &Member, poller: &RolePoller) -> Option<Vec<String>> {
     let timeline = member.standby.timeline();
     let own = timeline.as_ref().map(|it| it.id);
     if !member.follows() {
-        let others = |wanted: Role| survey.matching(|role, id| role == wanted && id != own);
+        let others = |wanted: Role| poller.matching(|role, id| role == wanted && id != own);
         return others(Role::Primary).or_else(|| others(Role::Demoted));
     }
     // A promotion needs the last changes of the cluster that it stops.
     let is_promoting = member.standby.lineage().promotion.is_some();
-    let newest = survey.newest(timeline.as_ref()).filter(|_| !is_promoting);
+    let newest = poller.newest(timeline.as_ref()).filter(|_| !is_promoting);
     newest.or_else(|| {
-        survey.matching(|role, id| matches!(role, Role::Primary | Role::Demoted) && id == own)
+        poller.matching(|role, id| matches!(role, Role::Primary | Role::Demoted) && id == own)
     })
 }
 

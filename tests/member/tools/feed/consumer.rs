@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_client::{Client, ConnectOptions, Credentials};
-use keystead_feed::{Feed, FeedError, Source, Why, end};
+use keystead_feed::{Feed, FeedError, GapReason, Source, end};
 use keystead_mvcc::{Options, Read, Store};
 use keystead_proto::internal::{Cursor, Record};
 use keystead_proto::replication::Batch;
@@ -107,7 +107,7 @@ impl Consumer {
         self.until(|_| false).await.expect_err("it never ends")
     }
 
-    pub(super) async fn needs_snapshot(&mut self) -> Why {
+    pub(super) async fn needs_snapshot(&mut self) -> GapReason {
         match self.failure().await {
             FeedError::NeedsSnapshot(why) => why,
             other => panic!("{other}"),

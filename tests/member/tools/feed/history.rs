@@ -1,7 +1,7 @@
 //! What etcd's watch does not carry: leases, compactions and alarms.
 
 use futures::{StreamExt, stream};
-use keystead_feed::{Earlier, Kinship, Why};
+use keystead_feed::{Ancestry, EarlierHistory, GapReason};
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, LeaseRevokeRequest, PutRequest};
 use keystead_tests::{Kind, Server, Session};
@@ -72,7 +72,7 @@ async fn a_feed_continues_at_the_compacted_revision_but_not_before_it() {
 
     consumer.restart().await;
     compact(&writer, write(&writer, "key", "4").await).await;
-    assert_eq!(consumer.needs_snapshot().await, Why::Compacted);
+    assert_eq!(consumer.needs_snapshot().await, GapReason::Compacted);
 }
 
 #[tokio::test]
@@ -130,19 +130,19 @@ async fn a_feed_that_is_far_behind_needs_a_snapshot_which_proves_its_history() {
     };
     stream::iter(0..20_001).for_each_concurrent(200, put).await;
     let why = consumer.needs_snapshot().await;
-    assert!(matches!(why, Why::TooFarBehind(20_001..)), "{why}");
+    assert!(matches!(why, GapReason::TooFarBehind(20_001..)), "{why}");
 
     let file = server.directory().join("db");
     let (snapshot, _) = consumer.source.snapshot(&file).await.expect("a snapshot");
-    let mut earlier = Earlier {
+    let mut earlier = EarlierHistory {
         cursor: consumer.cursor,
         revision: consumer.revision(),
         timeline: None,
         gap: Some(why),
     };
-    for expected in [Kinship::Continues, Kinship::Other] {
-        let kinship = Kinship::of(&snapshot, &file, &earlier).await;
-        assert_eq!(kinship.expect("a readable file"), expected);
+    for expected in [Ancestry::Continues, Ancestry::Other] {
+        let ancestry = Ancestry::of(&snapshot, &file, &earlier).await;
+        assert_eq!(ancestry.expect("a readable file"), expected);
         earlier.cursor.position += 1;
     }
 }

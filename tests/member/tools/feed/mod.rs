@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use keystead_client::Compact;
-use keystead_feed::{FeedError, Source, Why, end};
+use keystead_feed::{FeedError, GapReason, Source, end};
 use keystead_proto::internal::RecordKind;
 use keystead_tests::{Cluster, Kind, Link, Random, Server, Session, eventually, seed, times};
 use tokio::time::timeout;
@@ -65,7 +65,7 @@ async fn follow_program(mut s: Session, seed: u64) {
     match consumer.until(|it| it.revision() == revision).await {
         Ok(()) => consumer.assert_equal(revision).await,
         // The program compacts as it likes, and only a log does not mind.
-        Err(FeedError::NeedsSnapshot(Why::Compacted)) if consumer.cursor.by_revision => {
+        Err(FeedError::NeedsSnapshot(GapReason::Compacted)) if consumer.cursor.by_revision => {
             let hash = writer.hash(revision).await.expect("a hash");
             assert!(hash.compact_revision > consumer.revision());
             println!("a compaction overtook revision {}", consumer.revision());
@@ -179,14 +179,14 @@ async fn a_source_that_was_replaced_under_the_same_cluster_id_needs_a_snapshot()
         // First its history is shorter than the consumer's, and then longer.
         for _ in 0..2 {
             consumer.restart().await;
-            assert_eq!(consumer.needs_snapshot().await, Why::Restored);
+            assert_eq!(consumer.needs_snapshot().await, GapReason::Restored);
             for _ in 0..10 {
                 write(&writer, "key", "new").await;
             }
         }
         consumer.cursor.origin += 1;
         consumer.restart().await;
-        assert_eq!(consumer.needs_snapshot().await, Why::OtherCluster);
+        assert_eq!(consumer.needs_snapshot().await, GapReason::OtherCluster);
     }
 }
 
@@ -212,9 +212,9 @@ async fn a_feed_needs_the_role_root_for_as_long_as_it_runs() {
             let is_login = |kind| kind == RecordKind::Authenticate;
             assert!(!consumer.records.iter().any(|it| is_login(it.kind())));
         } else {
-            assert_eq!(consumer.needs_snapshot().await, Why::UsersChanged);
+            assert_eq!(consumer.needs_snapshot().await, GapReason::UsersChanged);
             consumer.restart().await;
-            assert_eq!(consumer.needs_snapshot().await, Why::UsersChanged);
+            assert_eq!(consumer.needs_snapshot().await, GapReason::UsersChanged);
         }
 
         let file = server.directory().join("db");

@@ -25,7 +25,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use keystead_client::Client;
-use keystead_feed::{Primary, Survey};
+use keystead_feed::{Primary, RolePoller};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -165,7 +165,7 @@ impl Backup {
             }
         };
         let recording = async {
-            let until = self.interruption(&queue, &start.survey, &start.primary);
+            let until = self.interruption(&queue, &start.poller, &start.primary);
             recorder::record(self, &queue, source, place.feed, place.opened, until).await;
             queue.close();
         };
@@ -179,11 +179,16 @@ impl Backup {
     }
 
     /// Waits for a reason to leave a feed that could go on, and returns how long its last changes may take.
-    async fn interruption(&self, queue: &Queue, survey: &Survey, primary: &Primary) -> Duration {
+    async fn interruption(
+        &self,
+        queue: &Queue,
+        poller: &RolePoller,
+        primary: &Primary,
+    ) -> Duration {
         let is_ahead = |state: &State| is_ahead_of_clock(&state.received().head);
         let moved = async {
             tokio::select! {
-                () = survey.moved(primary, queue.label.timeline.as_ref()) => {}
+                () = poller.moved(primary, queue.label.timeline.as_ref()) => {}
                 () = queue.wait_until(|state| state.is_outdated) => {}
             }
         };

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_feed::{FeedError, Why};
+use keystead_feed::{FeedError, GapReason};
 use keystead_proto::replication::Batch;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -241,6 +241,6 @@ pub(super) fn checked(head: &Head, batch: Batch) -> Result<Batch, FeedError> {
     };
     match head.mark.by_revision || (head.mark.revision..=most).contains(&batch.source_revision) {
         true => Ok(batch),
-        false => Err(Why::Restored.into()),
+        false => Err(GapReason::Restored.into()),
     }
 }

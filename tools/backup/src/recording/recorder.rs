@@ -3,7 +3,7 @@
 use std::mem;
 use std::time::Duration;
 
-use keystead_feed::{Feed, FeedError, Source, Why};
+use keystead_feed::{Feed, FeedError, GapReason, Source};
 use keystead_proto::replication::Batch;
 use tokio::time::{Instant, timeout};
 
@@ -103,7 +103,7 @@ impl Recorder<'_> {
     async fn next(&mut self) -> Result<Batch, FeedError> {
         let batch = self.feed.next().await?;
         if batch.timeline != self.queue.label.timeline {
-            return Err(Why::Log("the source has a new timeline".to_owned()).into());
+            return Err(GapReason::Log("the source has a new timeline".to_owned()).into());
         }
         checked(&self.queue.read(State::received).head, batch)
     }

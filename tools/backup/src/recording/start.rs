@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use keystead_client::Kind;
-use keystead_feed::{Earlier, Feed, FeedError, Kinship, NoPrimary, Primary, Survey, Why};
+use keystead_feed::{
+    Ancestry, EarlierHistory, Feed, FeedError, GapReason, NoPrimary, Primary, RolePoller,
+};
 use keystead_proto::replication::Batch;
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +25,7 @@ const HEAD_POLL: Duration = Duration::from_millis(500);
 
 /// The primary, a chain, and the feed that continues it.
 pub(super) struct Start {
-    pub survey: Survey,
+    pub poller: RolePoller,
     pub primary: Primary,
     /// The highest that is stored.
     pub run_time: RunTime,
@@ -92,9 +94,9 @@ async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, E
             backup.metrics.set_found(chain.folder, head);
         }
     }
-    let survey = Survey::start(&backup.client)?;
+    let poller = RolePoller::start(&backup.client)?;
     let known = newest.and_then(|(chain, _)| chain.label.timeline.as_ref());
-    let primary = survey.primary(known).await.map_err(|error| match error {
+    let primary = poller.primary(known).await.map_err(|error| match error {
         NoPrimary::Call(error) => Error::Cluster(error),
         other => Error::NoPrimary(other),
     })?;
@@ -107,7 +109,7 @@ async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, E
     };
     let run_time = chains.iter().map(Chain::last_run_time).max();
     Ok(place.map(|place| Start {
-        survey,
+        poller,
         primary,
         run_time: run_time.unwrap_or_default(),
         place,
@@ -160,7 +162,7 @@ async fn follow(
         }
         Err(error) => return Err(error.into()),
     };
-    let earlier = Earlier {
+    let earlier = EarlierHistory {
         cursor: head.map(|it| it.cursor).unwrap_or_default(),
         revision: head.map_or(0, |it| it.mark.revision),
         timeline: chain.label.timeline.clone(),
@@ -177,10 +179,10 @@ fn has_keys(backup: &Backup, chain: &Chain) -> bool {
 async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<Place, FeedError> {
     // Without a digest, a restored source that has passed the position would be taken for the original.
     let head = head.filter(|it| it.cursor.digest != 0);
-    let head = head.ok_or_else(|| Why::Log("its end is not known".to_owned()))?;
+    let head = head.ok_or_else(|| GapReason::Log("its end is not known".to_owned()))?;
     if head.cursor.by_revision != primary.is_etcd() || chain.folder.cluster != primary.cluster_id()
     {
-        return Err(Why::OtherCluster.into());
+        return Err(GapReason::OtherCluster.into());
     }
     let opened = Instant::now();
     let mut feed = primary.source.follow(head.cursor).await;
@@ -188,7 +190,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
     // A source gets its timeline from the first feed after an upgrade or a restore.
     let timeline = chain.label.timeline.as_ref().filter(|it| it.id != 0);
     if timeline.is_some_and(|it| Some(it) != batch.timeline.as_ref()) {
-        return Err(Why::Restored.into());
+        return Err(GapReason::Restored.into());
     }
     Ok(Place {
         folder: chain.folder,
@@ -207,7 +209,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
 async fn begin(
     backup: &Backup,
     primary: &Primary,
-    after: Option<(&Chain, Earlier)>,
+    after: Option<(&Chain, EarlierHistory)>,
 ) -> Result<Option<Place>, Error> {
     let opened = Instant::now();
     let (file, feed) = SnapshotFile::take(&primary.source).await?;
@@ -223,15 +225,15 @@ async fn begin(
         recipients: backup.options.recipients.checksum(),
     };
     if let Some((chain, earlier)) = after {
-        let kinship = Kinship::of(&file.snapshot, &file.path(), &earlier).await?;
-        let is_sure = kinship == Kinship::Continues && has_keys(backup, chain);
+        let ancestry = Ancestry::of(&file.snapshot, &file.path(), &earlier).await?;
+        let is_sure = ancestry == Ancestry::Continues && has_keys(backup, chain);
         if !is_sure && is_recorded(&backup.storage, chain.folder).await? {
             return Err(Error::OtherRecorder(backup.storage.to_string()));
         }
         label.generation = label.generation.max(chain.label.generation + 1);
-        label.history = match kinship {
-            Kinship::Continues | Kinship::Unknown => chain.label.history,
-            Kinship::Other => {
+        label.history = match ancestry {
+            Ancestry::Continues | Ancestry::Unknown => chain.label.history,
+            Ancestry::Other => {
                 tracing::warn!(chain = %chain.folder.chain, "the cluster's history differs from that of the last chain");
                 history.unwrap_or_else(|| fastrand::u64(1..))
             }

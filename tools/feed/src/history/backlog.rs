@@ -3,7 +3,7 @@
 //! etcd serves such a watch in rounds. Each round reads all later revisions under the lock that writes need, and sends a
 //! thousand of them. A snapshot holds no such lock.
 
-use crate::error::Why;
+use crate::error::GapReason;
 
 /// A round then reads 40 MB of values like those of Kubernetes, and there are 20 rounds.
 const MAX_REVISIONS: i64 = 20_000;
@@ -27,9 +27,9 @@ impl Backlog {
     }
 
     /// Refuses a backlog that has grown too far beyond the smallest one so far.
-    pub(super) fn admit(&mut self, revisions: i64) -> Result<(), Why> {
+    pub(super) fn admit(&mut self, revisions: i64) -> Result<(), GapReason> {
         if revisions > self.allowed {
-            return Err(Why::TooFarBehind(revisions));
+            return Err(GapReason::TooFarBehind(revisions));
         }
         self.allowed = self.allowed.min(revisions.max(0) + MAX_REVISIONS);
         Ok(())

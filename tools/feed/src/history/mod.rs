@@ -21,8 +21,8 @@ use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::error::{FeedError, Why};
-use crate::patience::Patience;
+use crate::error::{FeedError, GapReason};
+use crate::idle_timeout::IdleTimeout;
 use backlog::Backlog;
 use digest::Digest;
 use leases::Leases;
@@ -54,7 +54,7 @@ pub(crate) struct History {
     /// Whether a refresh was requested and its poll is not delivered yet.
     is_refreshing: bool,
     session: Option<Session>,
-    patience: Patience,
+    idle_timeout: IdleTimeout,
 }
 
 impl History {
@@ -68,7 +68,7 @@ impl History {
             compacted: 0,
             is_refreshing: false,
             session: None,
-            patience: Patience::default(),
+            idle_timeout: IdleTimeout::default(),
         }
     }
 
@@ -112,7 +112,7 @@ impl History {
             return Err(self.explain(session, error).await);
         }
         let batch = self.batch(&mut session).await?;
-        (self.session, self.patience) = (Some(session), Patience::default());
+        (self.session, self.idle_timeout) = (Some(session), IdleTimeout::default());
         Ok(batch)
     }
 
@@ -145,7 +145,7 @@ impl History {
             let (due, stalled_at) = match &session.polling {
                 Polling::Due(due) => (Some(*due), None),
                 Polling::Running(_) => (None, None),
-                Polling::Done(_, silent) => (None, Some(*silent + self.patience.limit())),
+                Polling::Done(_, silent) => (None, Some(*silent + self.idle_timeout.limit())),
             };
             tokio::select! {
                 biased;
@@ -154,7 +154,7 @@ impl History {
                 () = until(gathered_at) => {}
                 () = until(due) => {}
                 () = until(stalled_at) => {
-                    self.patience.exceeded();
+                    self.idle_timeout.exceeded();
                     return Err(session.give_up("the member has stopped sending its events"));
                 }
             }
@@ -180,14 +180,16 @@ impl History {
     async fn explain(&mut self, session: Session, error: FeedError) -> FeedError {
         let revision = self.cursor.position as i64;
         let is_suspect = match &error {
-            FeedError::NeedsSnapshot(Why::Restored) => true,
-            _ => self.patience.was_exceeded_twice() && !session.revisions.has_received(revision),
+            FeedError::NeedsSnapshot(GapReason::Restored) => true,
+            _ => {
+                self.idle_timeout.was_exceeded_twice() && !session.revisions.has_received(revision)
+            }
         };
         if !is_suspect {
             return error;
         }
         match poll::compaction(&self.relay, revision - 1).await {
-            Ok(Some(_)) => Why::Compacted.into(),
+            Ok(Some(_)) => GapReason::Compacted.into(),
             Ok(None) => error,
             Err(error) => error.into(),
         }

@@ -18,8 +18,8 @@ use tokio::time::timeout;
 use super::digest::{self, Digest};
 use super::leases::Listing;
 use crate::call::read;
-use crate::error::{FeedError, Why};
-use crate::patience::Patience;
+use crate::error::{FeedError, GapReason};
+use crate::idle_timeout::IdleTimeout;
 
 /// How many TTLs are read at the same time.
 const CONCURRENT_READS: usize = 32;
@@ -71,11 +71,11 @@ pub(super) async fn confirm(relay: &Relay, cursor: Cursor) -> Result<i64, FeedEr
     let header = status.header.unwrap_or_default();
     let users = digest::of_users(status.auth_revision, status.enabled);
     if header.cluster_id != cursor.origin {
-        Err(Why::OtherCluster.into())
+        Err(GapReason::OtherCluster.into())
     } else if header.revision < cursor.position as i64 {
-        Err(Why::Restored.into())
+        Err(GapReason::Restored.into())
     } else if users != Digest::from(cursor.digest).users {
-        Err(Why::UsersChanged.into())
+        Err(GapReason::UsersChanged.into())
     } else {
         Ok(header.revision)
     }
@@ -139,7 +139,7 @@ pub(super) async fn compaction(relay: &Relay, known: i64) -> Result<Option<i64>,
         start_revision: 1,
         ..WatchCreateRequest::default()
     }));
-    while let Ok(response) = timeout(Patience::default().limit(), watch.response()).await
+    while let Ok(response) = timeout(IdleTimeout::default().limit(), watch.response()).await
         && let Some(response) = response?
     {
         if response.compact_revision > 0 {

@@ -11,7 +11,7 @@ use keystead_proto::mvccpb::{Event, KeyValue};
 use prost::Message;
 
 use super::digest;
-use crate::error::Why;
+use crate::error::GapReason;
 
 /// The revisions that were received and not delivered yet.
 pub(super) struct Revisions {
@@ -44,16 +44,16 @@ impl Revisions {
     }
 
     /// Adds the events of one response, which has whole revisions.
-    pub(super) fn add(&mut self, events: &[Event]) -> Result<(), Why> {
+    pub(super) fn add(&mut self, events: &[Event]) -> Result<(), GapReason> {
         for events in events.chunk_by(|one, next| main(one) == main(next)) {
             let revision = Revision::of(events);
             if let Some(checksum) = self.unconfirmed.take()
                 && (revision.main != self.received || digest::of_rows(&revision.rows) != checksum)
             {
-                return Err(Why::Restored);
+                return Err(GapReason::Restored);
             }
             if revision.main > self.received + 1 {
-                return Err(Why::Compacted);
+                return Err(GapReason::Compacted);
             }
             if revision.main > self.received {
                 self.received = revision.main;
@@ -151,10 +151,10 @@ mod tests {
     fn the_revision_of_the_cursor_must_come_first_and_be_unchanged() {
         for (events, expected) in [
             (vec![put("a", 5), put("b", 6)], Ok(())),
-            (vec![put("b", 5)], Err(Why::Restored)),
-            (vec![put("a", 5), put("b", 5)], Err(Why::Restored)),
-            (vec![put("a", 6)], Err(Why::Restored)),
-            (vec![put("a", 5), put("b", 7)], Err(Why::Compacted)),
+            (vec![put("b", 5)], Err(GapReason::Restored)),
+            (vec![put("a", 5), put("b", 5)], Err(GapReason::Restored)),
+            (vec![put("a", 6)], Err(GapReason::Restored)),
+            (vec![put("a", 5), put("b", 7)], Err(GapReason::Compacted)),
         ] {
             let mut revisions = after_a_at_5();
             assert!(!revisions.has_received(5));

@@ -14,7 +14,7 @@ use super::backlog::Backlog;
 use super::digest::Digest;
 use super::poll::{self, Poll, Polled};
 use super::revisions::Revisions;
-use crate::error::{FeedError, Why};
+use crate::error::{FeedError, GapReason};
 use crate::task::Task;
 
 /// The time from the start of one poll to the start of the next. Each costs etcd a log entry.
@@ -101,11 +101,11 @@ impl Session {
         let response = match response {
             Ok(Some(response)) => response,
             Ok(None) => return Err(self.give_up("the member closed the watch")),
-            Err(error) if error.kind == Kind::TooLarge => return Err(Why::TooLarge.into()),
+            Err(error) if error.kind == Kind::TooLarge => return Err(GapReason::TooLarge.into()),
             Err(error) => return Err(error.into()),
         };
         if response.compact_revision > 0 {
-            return Err(Why::Compacted.into());
+            return Err(GapReason::Compacted.into());
         }
         if response.canceled {
             return Err(self.watch.cancellation(&response).into());

@@ -8,15 +8,15 @@ const SHORTEST: Duration = Duration::from_secs(5);
 const LONGEST: Duration = Duration::from_secs(320);
 
 /// A time limit that doubles each time it is exceeded, so that a large message also arrives over a slow link.
-pub(crate) struct Patience(Duration);
+pub(crate) struct IdleTimeout(Duration);
 
-impl Default for Patience {
+impl Default for IdleTimeout {
     fn default() -> Self {
         Self(SHORTEST)
     }
 }
 
-impl Patience {
+impl IdleTimeout {
     pub(crate) fn limit(&self) -> Duration {
         self.0
     }

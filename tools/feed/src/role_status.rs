@@ -7,12 +7,12 @@ use keystead_proto::internal::{Promotion, Role, Stage, Timeline};
 use keystead_proto::replication::{Batch, StatusRequest, StatusResponse};
 use keystead_state::timeline::is_fence;
 
+use crate::ancestry::descends;
 use crate::call::read;
-use crate::kinship::descends;
 
-/// The answer of one member.
+/// The response of one member.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Standing {
+pub(crate) struct RoleStatus {
     pub(crate) cluster_id: u64,
     /// Also true for a Keystead that is too old to have roles.
     pub(crate) is_etcd: bool,
@@ -33,7 +33,7 @@ pub enum Outdated {
     Demoted,
     /// It knows the client URLs of its successor.
     #[error("was superseded by the cluster at {0}")]
-    Succeeded(String),
+    Superseded(String),
     /// A later timeline is known.
     #[error("was superseded by timeline {0:016x}, which began with a promotion or a restore")]
     Ancestor(u64),
@@ -48,14 +48,14 @@ pub fn is_outdated(batch: &Batch) -> bool {
     batch.demoted || batch.successor.as_ref().is_some_and(is_forced)
 }
 
-impl Standing {
+impl RoleStatus {
     /// Neither call passes through the log.
-    pub(crate) async fn of(client: &Client) -> Result<Standing, Error> {
+    pub(crate) async fn of(client: &Client) -> Result<RoleStatus, Error> {
         let relay = Relay::new(client, None);
         let path = "/etcdserverpb.Maintenance/Status";
         let member: etcd::StatusResponse = read(&relay, path, etcd::StatusRequest {}).await?;
-        let is_fenced = member.errors.iter().any(|error| names_fence(error));
-        let etcd = Standing {
+        let is_fenced = member.errors.iter().any(|error| lists_fence_alarm(error));
+        let etcd = RoleStatus {
             cluster_id: member.header.unwrap_or_default().cluster_id,
             is_etcd: true,
             role: if is_fenced {
@@ -68,7 +68,7 @@ impl Standing {
         };
         let path = "/keystead.replication.Replication/Status";
         match read::<StatusResponse>(&relay, path, StatusRequest {}).await {
-            Ok(status) => Ok(Standing {
+            Ok(status) => Ok(RoleStatus {
                 is_etcd: false,
                 role: status.role(),
                 timeline: status.timeline,
@@ -83,7 +83,7 @@ impl Standing {
     /// Compares the cluster with the other `primaries`, and with a timeline that was `known` before.
     pub(crate) fn outdated(
         &self,
-        primaries: &[&Standing],
+        primaries: &[&RoleStatus],
         known: Option<&Timeline>,
     ) -> Option<Outdated> {
         let own = self.timeline.as_ref();
@@ -91,7 +91,7 @@ impl Standing {
         match (self.role, successor.map(|it| (it.stage(), it))) {
             (Role::Standby | Role::Loading, _) => return Some(Outdated::Standby),
             (Role::Demoted, Some((Stage::Committed, it))) | (_, Some((Stage::Forced, it))) => {
-                return Some(Outdated::Succeeded(it.client_urls.join(",")));
+                return Some(Outdated::Superseded(it.client_urls.join(",")));
             }
             (Role::Demoted, _) => return Some(Outdated::Demoted),
             _ => {}
@@ -120,8 +120,8 @@ impl Standing {
     }
 
     /// Whether nothing tells the clusters of two members apart.
-    pub(crate) fn is_like(&self, other: &Standing) -> bool {
-        let key = |it: &Standing| {
+    pub(crate) fn is_like(&self, other: &RoleStatus) -> bool {
+        let key = |it: &RoleStatus| {
             let timeline = it.timeline.as_ref().map(|it| (it.history, it.id));
             (it.cluster_id, it.is_etcd, timeline)
         };
@@ -130,7 +130,7 @@ impl Standing {
 }
 
 /// A member's status names each alarm as `memberID:1 alarm:CORRUPT`.
-fn names_fence(error: &str) -> bool {
+fn lists_fence_alarm(error: &str) -> bool {
     let mut numbers = error.split(|letter: char| !letter.is_ascii_digit());
     numbers.any(|number| number.parse().is_ok_and(is_fence))
 }
@@ -141,7 +141,7 @@ mod tests {
 
     use super::*;
 
-    fn primary(id: u64, parent: u64) -> Standing {
+    fn primary(id: u64, parent: u64) -> RoleStatus {
         let ancestors = vec![Ancestor {
             id: parent,
             last_revision: 1,
@@ -151,7 +151,7 @@ mod tests {
             id,
             ancestors,
         };
-        Standing {
+        RoleStatus {
             cluster_id: 1,
             is_etcd: id == 0,
             role: Role::Primary,

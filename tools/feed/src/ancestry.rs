@@ -6,14 +6,14 @@ use std::path::Path;
 use keystead_proto::internal::{Cursor, Timeline};
 use keystead_server::snapshot::rows_at;
 
-use crate::error::{FeedError, Why};
+use crate::error::{FeedError, GapReason};
 use crate::history::has_rows;
 use crate::source::Snapshot;
 use crate::task::Task;
 
 /// How a snapshot relates to an earlier history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kinship {
+pub enum Ancestry {
     /// It has the same timeline, or one that descends from it.
     Continues,
     /// Nothing contradicts that it continues, but a compaction or a purge has removed the proof.
@@ -24,7 +24,7 @@ pub enum Kinship {
 
 /// The end of what a consumer has.
 #[derive(Clone, Debug)]
-pub struct Earlier {
+pub struct EarlierHistory {
     /// The consumer's position in the change stream.
     pub cursor: Cursor,
     /// A revision that it has reached.
@@ -32,10 +32,10 @@ pub struct Earlier {
     /// Absent if the source had none.
     pub timeline: Option<Timeline>,
     /// Why a feed does not continue at the cursor. Absent if one does.
-    pub gap: Option<Why>,
+    pub gap: Option<GapReason>,
 }
 
-impl Kinship {
+impl Ancestry {
     /// Classifies the snapshot that was saved in `file`. It may read all rows of the file.
     ///
     /// # Errors
@@ -43,14 +43,14 @@ impl Kinship {
     pub async fn of(
         snapshot: &Snapshot,
         file: &Path,
-        earlier: &Earlier,
-    ) -> Result<Kinship, FeedError> {
+        earlier: &EarlierHistory,
+    ) -> Result<Ancestry, FeedError> {
         let is_continued = match (&snapshot.timeline, &earlier.timeline) {
             (Some(new), Some(old)) if new.id == old.id => Some(true),
             (Some(new), old) if descends(new, old.as_ref()) => Some(true),
             (_, Some(_)) => Some(false),
             _ if earlier.gap.is_none() => Some(true),
-            _ if earlier.gap == Some(Why::Restored) => Some(false),
+            _ if earlier.gap == Some(GapReason::Restored) => Some(false),
             _ if snapshot.revision < earlier.revision => Some(false),
             _ if earlier.cursor.by_revision => {
                 let (file, revision) = (file.to_owned(), earlier.cursor.position as i64);
@@ -61,9 +61,9 @@ impl Kinship {
             _ => None,
         };
         Ok(match is_continued {
-            Some(true) => Kinship::Continues,
-            Some(false) => Kinship::Other,
-            None => Kinship::Unknown,
+            Some(true) => Ancestry::Continues,
+            Some(false) => Ancestry::Other,
+            None => Ancestry::Unknown,
         })
     }
 }
