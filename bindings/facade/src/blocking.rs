@@ -18,10 +18,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
-use crate::patience::Patience;
 use crate::platform::block_signals;
 use crate::runtime::{Inbox, WaitingThread};
 use crate::task::{Op, Value, Work};
+use crate::wait_limit::WaitLimit;
 
 /// A client's first blocking requests run on the I/O thread, so a client that makes only a few needs no second connection. After two threads
 /// have made requests at the same time, the next ones run there too, because requests of several threads cost less CPU together.
@@ -160,7 +160,7 @@ impl SmallRuntime {
         tokio.block_on(work)
     }
 
-    /// Runs `work` on this thread for as long as `patience` lasts.
+    /// Runs `work` on this thread until `wait_limit` ends the wait.
     ///
     /// # Errors
     /// `Forked`: the check for an interrupt forked, and this is the child process. The runtime belongs to the parent.
@@ -168,7 +168,7 @@ impl SmallRuntime {
         self,
         inbox: &Arc<Inbox>,
         work: Work,
-        mut patience: Patience<'_>,
+        mut wait_limit: WaitLimit<'_>,
     ) -> Result<(SmallRuntime, Result<Value>)> {
         let mut running = match inbox.waiting_thread() {
             Ok(counted) => Running {
@@ -179,12 +179,13 @@ impl SmallRuntime {
             Err(error) => return Ok((self, Err(error))),
         };
         let result = loop {
-            if let Some(result) = running.run_for(patience.tick().min(END_CHECK), &patience.op) {
+            if let Some(result) = running.run_for(wait_limit.tick().min(END_CHECK), &wait_limit.op)
+            {
                 break result;
             }
             // The check may fork. In the child, the request belongs to the parent.
             let kept = ProcessLocal::new(running);
-            let checked = patience.check();
+            let checked = wait_limit.check();
             running = kept.take().ok_or_else(Error::forked)?;
             if let Err(error) = checked {
                 break Err(error);

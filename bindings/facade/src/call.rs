@@ -10,15 +10,15 @@ use futures::TryFutureExt as _;
 use keystead_client as client;
 use tokio::sync::oneshot;
 
-use crate::bell::Bell;
 use crate::completions::Completions;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
-use crate::patience::Patience;
+use crate::notifier::Notifier;
 use crate::runtime;
 use crate::task::{Op, Value, Work, task};
 use crate::untyped_call::{StartRequest, UntypedCall};
 use crate::view::View;
+use crate::wait_limit::WaitLimit;
 
 /// A call that has not started, with a result of type `T`. Nothing is sent until it runs. Dropping it does nothing.
 ///
@@ -106,7 +106,7 @@ impl<T: Send + 'static> Call<T> {
     /// been applied. `Forked`: `interrupted` forked, and this is the child process.
     pub fn wait(self, limit: Option<Duration>, mut interrupted: impl FnMut() -> bool) -> Result<T> {
         let call = self.0.take().ok_or_else(Error::forked)?;
-        call.wait(Patience::new(limit, Op::default(), Some(&mut interrupted)))
+        call.wait(WaitLimit::new(limit, Op::default(), Some(&mut interrupted)))
             .map(restore)
     }
 
@@ -116,7 +116,7 @@ impl<T: Send + 'static> Call<T> {
     /// As for [`Call::wait`]. `Interrupted`: `op` was cancelled.
     pub fn wait_unless_cancelled(self, limit: Option<Duration>, op: Op) -> Result<T> {
         let call = self.0.take().ok_or_else(Error::forked)?;
-        call.wait(Patience::new(limit, op, None)).map(restore)
+        call.wait(WaitLimit::new(limit, op, None)).map(restore)
     }
 
     /// Starts the call. `completions` receives what `settled` makes of its result, unless the call is cancelled first. `settled` runs on the
@@ -146,7 +146,7 @@ impl<T: Send + 'static> Call<T> {
 
     fn run(
         self,
-        settle: impl FnOnce(Result<T>) -> Option<Arc<Bell>> + Send + Unpin + 'static,
+        settle: impl FnOnce(Result<T>) -> Option<Arc<Notifier>> + Send + Unpin + 'static,
     ) -> Result<Op> {
         let work = self.0.take().ok_or_else(Error::forked)?.into_work();
         let op = Op::default();

@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use keystead_client::mutex::Mutex;
 
-use crate::bell::Bell;
+use crate::notifier::Notifier;
 
 /// A queue for one event loop. The binding chooses the type of its entries, usually a token and a converted result.
 ///
 /// It holds at most one entry for each call under way. A loop that takes no results delays only its own calls.
 pub struct Completions<C> {
     settled: Mutex<Vec<C>>,
-    bell: Arc<Bell>,
+    notifier: Arc<Notifier>,
 }
 
 impl<C> Completions<C> {
@@ -26,38 +26,38 @@ impl<C> Completions<C> {
     pub fn new() -> io::Result<Completions<C>> {
         Ok(Completions {
             settled: Mutex::new(Vec::new()),
-            bell: Arc::new(Bell::new()?),
+            notifier: Arc::new(Notifier::new()?),
         })
     }
 
     /// The descriptor that is readable while there are results. It is closed when this is dropped. Never read from it. On Windows it is
     /// a socket.
     pub fn descriptor(&self) -> c_int {
-        self.bell.descriptor()
+        self.notifier.descriptor()
     }
 
     /// Blocks until the descriptor is readable, for a thread without an event loop. A signal may end the wait early.
     pub fn wait(&self) {
-        self.bell.wait();
+        self.notifier.wait();
     }
 
     /// Takes all results, without blocking. Afterwards the descriptor is not readable until there are new ones.
     pub fn take(&self) -> Vec<C> {
         // Clear the signal before taking the results: a result that arrives in between signals again.
-        self.bell.hush();
+        self.notifier.reset();
         std::mem::take(&mut *self.settled.lock())
     }
 
     /// Makes the descriptor readable without a result.
     pub fn wake(&self) {
-        self.bell.ring();
+        self.notifier.notify();
     }
 
-    /// Adds a result. Returns the bell if the queue was empty, which means that the caller must ring it.
-    pub(crate) fn push(&self, settled: C) -> Option<Arc<Bell>> {
+    /// Adds a result. Returns the notifier if the queue was empty, which means that the caller must notify it.
+    pub(crate) fn push(&self, settled: C) -> Option<Arc<Notifier>> {
         let mut queue = self.settled.lock();
         queue.push(settled);
-        (queue.len() == 1).then(|| self.bell.clone())
+        (queue.len() == 1).then(|| self.notifier.clone())
     }
 }
 
@@ -74,13 +74,13 @@ mod tests {
     #[test]
     fn the_descriptor_is_readable_while_the_queue_has_results() {
         let completions = Completions::new().expect("there are descriptors");
-        assert!(!completions.bell.is_readable_within(0));
+        assert!(!completions.notifier.is_readable_within(0));
         let first = completions.push(0).expect("the queue was empty");
         assert!(completions.push(1).is_none());
-        first.ring();
-        assert!(completions.bell.is_readable_within(60));
+        first.notify();
+        assert!(completions.notifier.is_readable_within(60));
         assert_eq!(completions.take(), [0, 1]);
-        assert!(!completions.bell.is_readable_within(0));
+        assert!(!completions.notifier.is_readable_within(0));
         assert!(completions.take().is_empty());
     }
 }

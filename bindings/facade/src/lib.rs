@@ -29,7 +29,6 @@ macro_rules! failpoint {
 
 mod adapted;
 pub mod arguments;
-mod bell;
 mod blocking;
 mod cache;
 mod call;
@@ -38,6 +37,7 @@ mod client;
 mod completions;
 mod connect;
 mod election;
+pub mod enum_names;
 mod error;
 pub mod fork;
 mod forwarded;
@@ -45,7 +45,7 @@ mod job;
 mod kv;
 mod lock;
 pub mod logs;
-mod patience;
+mod notifier;
 pub mod platform;
 mod prefetch;
 mod recipes;
@@ -60,8 +60,8 @@ mod txn;
 mod untyped_call;
 mod update;
 mod view;
+mod wait_limit;
 mod watch;
-pub mod words;
 
 pub use cache::{Cache, CacheSubscription};
 pub use call::Call;

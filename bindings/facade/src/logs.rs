@@ -15,8 +15,8 @@ use tracing::span::{Attributes, Id, Record as SpanRecord};
 use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::bell::Bell;
 use crate::fork::OnePerProcess;
+use crate::notifier::Notifier;
 
 /// The queue's limit. Connections that open and close log a few records a second, so this lasts for minutes.
 const MAX_RECORDS: usize = 1000;
@@ -64,7 +64,7 @@ struct Queue {
     lost: u64,
     ended: bool,
     /// Exists once [`descriptor`] was called.
-    bell: Option<Bell>,
+    notifier: Option<Notifier>,
 }
 
 /// Starts to collect the client's log records for [`next`]. Calling it again does nothing. If the process already has a global `tracing`
@@ -94,8 +94,8 @@ pub fn next() -> Option<LogRecord> {
 pub fn descriptor() -> io::Result<c_int> {
     WAITING.with(|waiting| {
         let mut queue = waiting.queue.lock();
-        let bell = queue.bell.take().map_or_else(Bell::new, Ok)?;
-        Ok(queue.bell.insert(bell).descriptor())
+        let notifier = queue.notifier.take().map_or_else(Notifier::new, Ok)?;
+        Ok(queue.notifier.insert(notifier).descriptor())
     })
 }
 
@@ -103,8 +103,8 @@ pub fn descriptor() -> io::Result<c_int> {
 pub fn try_next() -> Option<LogRecord> {
     WAITING.with(|waiting| {
         let mut queue = waiting.queue.lock();
-        if let (true, Some(bell)) = (queue.records.is_empty(), &queue.bell) {
-            bell.hush();
+        if let (true, Some(notifier)) = (queue.records.is_empty(), &queue.notifier) {
+            notifier.reset();
         }
         queue.records.pop_front()
     })
@@ -135,8 +135,8 @@ fn put(record: LogRecord) {
             lost_before,
             ..record
         });
-        if let Some(bell) = &queue.bell {
-            bell.ring();
+        if let Some(notifier) = &queue.notifier {
+            notifier.notify();
         }
         drop(queue);
         waiting.changed.notify_one();

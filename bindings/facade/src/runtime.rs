@@ -16,9 +16,9 @@ use keystead_client as client;
 use keystead_client::mutex::{Condvar, Mutex};
 use tokio::runtime::{Builder, Handle, Runtime as Tokio};
 
-use crate::bell::Bell;
 use crate::error::{Error, Result};
 use crate::fork::{OnePerProcess, ProcessLocal};
+use crate::notifier::Notifier;
 use crate::platform::{self, without_signals};
 use crate::task::Task;
 
@@ -302,7 +302,7 @@ struct Resident {
     inbox: Arc<Inbox>,
     running: FuturesUnordered<Pin<Box<dyn Task>>>,
     /// The event loops to wake at the end of this poll.
-    to_wake: Vec<Arc<Bell>>,
+    to_wake: Vec<Arc<Notifier>>,
 }
 
 impl Future for Resident {
@@ -318,7 +318,7 @@ impl Future for Resident {
                 break true;
             }
             match this.running.poll_next_unpin(context) {
-                Poll::Ready(Some(bell)) => this.to_wake.extend(bell),
+                Poll::Ready(Some(notifier)) => this.to_wake.extend(notifier),
                 Poll::Ready(None) | Poll::Pending => break false,
             }
         };
@@ -329,8 +329,8 @@ impl Future for Resident {
                 this.to_wake.extend(call.fail(Error::closed()));
             }
         }
-        for bell in this.to_wake.drain(..) {
-            bell.ring();
+        for notifier in this.to_wake.drain(..) {
+            notifier.notify();
         }
         clients.map_or(Poll::Pending, Poll::Ready)
     }

@@ -9,26 +9,26 @@ use std::task::{Context, Poll};
 
 use futures::task::AtomicWaker;
 
-use crate::bell::Bell;
 use crate::error::{Error, Result};
+use crate::notifier::Notifier;
 
 /// The result of a call, whose type only its `Call<T>` knows.
 pub(crate) type Value = Box<dyn Any + Send>;
 
 pub(crate) type Work = Pin<Box<dyn Future<Output = Result<Value>> + Send>>;
 
-/// A running call. Resolves to the bell of an event loop that must be woken for the result.
-pub(crate) trait Task: Future<Output = Option<Arc<Bell>>> + Send {
+/// A running call. Resolves to the notifier of an event loop that must be woken for the result.
+pub(crate) trait Task: Future<Output = Option<Arc<Notifier>>> + Send {
     /// Ends the call with `error`.
-    fn fail(self: Pin<Box<Self>>, error: Error) -> Option<Arc<Bell>>;
+    fn fail(self: Pin<Box<Self>>, error: Error) -> Option<Arc<Notifier>>;
 }
 
-/// Prepares `work` for the I/O thread. `settle` receives its result there, and returns the bell to ring for it. A cancelled call drops
+/// Prepares `work` for the I/O thread. `settle` receives its result there, and returns the notifier to signal. A cancelled call drops
 /// `settle`.
 pub(crate) fn task(
     work: Work,
     op: Op,
-    settle: impl FnOnce(Result<Value>) -> Option<Arc<Bell>> + Send + Unpin + 'static,
+    settle: impl FnOnce(Result<Value>) -> Option<Arc<Notifier>> + Send + Unpin + 'static,
 ) -> Pin<Box<dyn Task>> {
     Box::pin(Running {
         work,
@@ -46,9 +46,9 @@ struct Running<S> {
 
 impl<S> Future for Running<S>
 where
-    S: FnOnce(Result<Value>) -> Option<Arc<Bell>> + Unpin,
+    S: FnOnce(Result<Value>) -> Option<Arc<Notifier>> + Unpin,
 {
-    type Output = Option<Arc<Bell>>;
+    type Output = Option<Arc<Notifier>>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
@@ -68,9 +68,9 @@ where
 
 impl<S> Task for Running<S>
 where
-    S: FnOnce(Result<Value>) -> Option<Arc<Bell>> + Send + Unpin,
+    S: FnOnce(Result<Value>) -> Option<Arc<Notifier>> + Send + Unpin,
 {
-    fn fail(mut self: Pin<Box<Self>>, error: Error) -> Option<Arc<Bell>> {
+    fn fail(mut self: Pin<Box<Self>>, error: Error) -> Option<Arc<Notifier>> {
         let settle = self.settle.take()?;
         settle(Err(error))
     }

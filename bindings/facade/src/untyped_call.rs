@@ -7,13 +7,13 @@ use std::time::Duration;
 use keystead_client as client;
 use keystead_client::mutex::{Condvar, Mutex};
 
-use crate::bell::Bell;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
-use crate::patience::Patience;
+use crate::notifier::Notifier;
 use crate::runtime::{self, Inbox};
 use crate::task::{Value, Work, task};
 use crate::view::View;
+use crate::wait_limit::WaitLimit;
 
 /// A call that has not started.
 pub(crate) enum UntypedCall {
@@ -38,8 +38,8 @@ impl UntypedCall {
         }
     }
 
-    /// Runs the call and blocks until it has ended, or for as long as `patience` lasts.
-    pub(crate) fn wait(self, patience: Patience<'_>) -> Result<Value> {
+    /// Runs the call and blocks until it has ended, or until `wait_limit` ends the wait.
+    pub(crate) fn wait(self, wait_limit: WaitLimit<'_>) -> Result<Value> {
         let inbox = runtime::current()?;
         let work = match self {
             UntypedCall::Work(work) => work,
@@ -48,35 +48,35 @@ impl UntypedCall {
                 let small = client.blocking_runtime();
                 if let Some(runtime) = small.take(&inbox) {
                     let work = start(here.for_waiting_thread());
-                    let (runtime, result) = runtime.run(&inbox, work, patience)?;
+                    let (runtime, result) = runtime.run(&inbox, work, wait_limit)?;
                     small.put_back(runtime);
                     return result;
                 }
                 start(here)
             }
         };
-        wait_for_io_thread(&inbox, work, patience)
+        wait_for_io_thread(&inbox, work, wait_limit)
     }
 }
 
-fn wait_for_io_thread(inbox: &Inbox, work: Work, mut patience: Patience<'_>) -> Result<Value> {
+fn wait_for_io_thread(inbox: &Inbox, work: Work, mut wait_limit: WaitLimit<'_>) -> Result<Value> {
     let waiter = Arc::new(Waiter::default());
     let reply = Reply(waiter.clone());
-    inbox.submit(task(work, patience.op.clone(), move |result| {
+    inbox.submit(task(work, wait_limit.op.clone(), move |result| {
         reply.send(result)
     }))?;
     let here = ProcessLocal::new(());
     loop {
-        if let Some(result) = waiter.wait(patience.tick()) {
+        if let Some(result) = waiter.wait(wait_limit.tick()) {
             return result;
         }
-        let checked = patience.check();
+        let checked = wait_limit.check();
         // If the check forked, no thread of the child would ever complete this call.
         if here.get().is_none() {
             return Err(Error::forked());
         }
         if let Err(error) = checked {
-            patience.op.cancel();
+            wait_limit.op.cancel();
             return Err(error);
         }
     }
@@ -104,7 +104,7 @@ impl Waiter {
 struct Reply(Arc<Waiter>);
 
 impl Reply {
-    fn send(self, result: Result<Value>) -> Option<Arc<Bell>> {
+    fn send(self, result: Result<Value>) -> Option<Arc<Notifier>> {
         *self.0.result.lock() = Some(result);
         None
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keystead_facade::words::Word;
+use keystead_facade::enum_names::EnumName;
 use keystead_facade::{Bytes, Error, KeyRange, Result, arguments};
 
 use crate::objects;
@@ -71,17 +71,17 @@ impl<'a> Arguments<'a> {
         self.part().map(Bytes::copy_from_slice)
     }
 
-    pub(crate) fn word(&mut self) -> Result<&'a str> {
+    pub(crate) fn str(&mut self) -> Result<&'a str> {
         std::str::from_utf8(self.part()?).map_err(|error| Error::invalid(error.to_string()))
     }
 
     /// The variant of an enum, by its name.
-    pub(crate) fn variant<T: Word>(&mut self) -> Result<T> {
-        Ok(T::from_word(self.word()?)?)
+    pub(crate) fn variant<T: EnumName>(&mut self) -> Result<T> {
+        Ok(T::from_enum_name(self.str()?)?)
     }
 
     pub(crate) fn text(&mut self) -> Result<String> {
-        self.word().map(str::to_owned)
+        self.str().map(str::to_owned)
     }
 
     /// A duration in nanoseconds.

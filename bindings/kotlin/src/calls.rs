@@ -47,7 +47,7 @@ pub(crate) fn submit(
     while !requests.is_empty() {
         let Ok(request) = requests.part() else { break };
         let mut request = Arguments::new(request);
-        let (Ok(token), Ok(name)) = (request.long(), request.word()) else {
+        let (Ok(token), Ok(name)) = (request.long(), request.str()) else {
             break;
         };
         match name {

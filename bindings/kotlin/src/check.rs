@@ -43,7 +43,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
 
 /// The check of a registration: a URL with its options, or the handle that `Check.function` returned.
 pub(crate) fn read(args: &mut Arguments<'_>) -> Result<Check> {
-    if let Some(url) = args.optional(Arguments::word)? {
+    if let Some(url) = args.optional(Arguments::str)? {
         return Ok(Check::url(url, &options(args)?)?);
     }
     let function: FunctionCheck = args.object()?;

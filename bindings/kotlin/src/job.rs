@@ -34,8 +34,8 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
 
 fn schedule(args: &mut Arguments<'_>) -> Result<JobSchedule> {
     let every = args.optional(Arguments::duration)?;
-    let cron = args.optional(Arguments::word)?;
-    let zone = args.optional(Arguments::word)?;
+    let cron = args.optional(Arguments::str)?;
+    let zone = args.optional(Arguments::str)?;
     Ok(arguments::schedule(every, cron, zone)?)
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use keystead_facade::words::{Word as _, registration_state, reset_cause};
+use keystead_facade::enum_names::{EnumName as _, registration_state, reset_cause};
 use keystead_facade::{
     AddedMember, Alarm, Alarms, AuthStatus, CacheNotice, CacheView, CheckFailure, DeleteResult,
     Endpoint, Error, Event, EventKind, Granted, Hash, Header, JobResult, JobState, JobStatus,
@@ -109,13 +109,13 @@ impl Answer for usize {
 
 impl Answer for keystead_facade::AlarmKind {
     fn write(&self, reply: &mut Reply<'_>) {
-        reply.word(*self);
+        reply.variant(*self);
     }
 }
 
 impl Answer for Loss {
     fn write(&self, reply: &mut Reply<'_>) {
-        reply.word(*self);
+        reply.variant(*self);
     }
 }
 
@@ -268,7 +268,7 @@ impl Answer for RegistryEntry {
 
 impl Answer for Permission {
     fn write(&self, reply: &mut Reply<'_>) {
-        reply.bytes(self.access.word().as_bytes());
+        reply.bytes(self.access.enum_name().as_bytes());
         self.keys.key.write(reply);
         self.keys.end.write(reply);
     }

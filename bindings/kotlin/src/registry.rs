@@ -73,7 +73,7 @@ pub(crate) fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<
         "Resolver.endpoints" => Method::now(resolver.endpoints()?),
         "Resolver.pick" => Method::now(resolver.pick(args.variant()?)?),
         "Resolver.reportFailure" => {
-            resolver.report_failure(args.word()?);
+            resolver.report_failure(args.str()?);
             Method::done()
         }
         "Resolver.update" => {
@@ -89,12 +89,12 @@ pub(crate) fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<
 }
 
 fn endpoint(args: &mut Arguments<'_>) -> Result<Endpoint> {
-    Ok(arguments::endpoint(args.text()?, args.word()?)?)
+    Ok(arguments::endpoint(args.text()?, args.str()?)?)
 }
 
 /// The state that the application has seen, as `records.rs` writes it.
 fn seen(args: &mut Arguments<'_>) -> Result<RegistrationState> {
-    match args.word()? {
+    match args.str()? {
         "registered" => Ok(RegistrationState::Registered {
             revision: args.long()?,
             after: args.optional(Arguments::variant)?,

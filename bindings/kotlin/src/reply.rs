@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_facade::words::Word;
+use keystead_facade::enum_names::EnumName;
 use keystead_facade::{Bytes, Error, Result};
 
 use crate::objects;
@@ -70,8 +70,8 @@ impl Reply<'_> {
         self.replies.extend_from_slice(bytes);
     }
 
-    pub(crate) fn word(&mut self, word: impl Word) {
-        self.bytes(word.word().as_bytes());
+    pub(crate) fn variant(&mut self, value: impl EnumName) {
+        self.bytes(value.enum_name().as_bytes());
     }
 
     pub(crate) fn duration(&mut self, duration: Duration) {
@@ -148,7 +148,7 @@ impl Answer for Error {
         reply.long(self.kind as i64);
         reply.long(self.code.into());
         reply.bytes(self.to_string().as_bytes());
-        reply.word(self.outcome);
+        reply.variant(self.outcome);
         reply.flag(self.retryable);
         reply.bytes(self.endpoint.as_bytes());
         self.current.as_deref().cloned().write(reply);

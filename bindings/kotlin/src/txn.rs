@@ -27,7 +27,7 @@ fn compare(args: &mut Arguments<'_>) -> Result<Compare> {
     Ok(Compare {
         keys: args.keys()?,
         relation: args.variant()?,
-        operand: match args.word()? {
+        operand: match args.str()? {
             "value" => Operand::Value(args.bytes()?),
             "lease" => Operand::Lease(args.natural()?),
             "version" => Operand::Version(args.natural()?),
@@ -39,7 +39,7 @@ fn compare(args: &mut Arguments<'_>) -> Result<Compare> {
 }
 
 fn operation(args: &mut Arguments<'_>) -> Result<TxnOp> {
-    Ok(match args.word()? {
+    Ok(match args.str()? {
         "get" => TxnOp::Range(range(args)?),
         "put" => TxnOp::Put(put(args)?),
         "delete" => TxnOp::Delete(Delete {

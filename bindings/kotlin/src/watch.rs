@@ -38,7 +38,7 @@ fn watch(args: &mut Arguments<'_>) -> Result<Watch> {
 }
 
 fn on_gap(args: &mut Arguments<'_>) -> Result<OnGap> {
-    let (name, most_keys) = (args.word()?, args.natural()?);
+    let (name, most_keys) = (args.str()?, args.natural()?);
     Ok(match name {
         "reset" => OnGap::Reset,
         "fail" => OnGap::Fail,

@@ -4,7 +4,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use keystead_facade::words::Word;
+use keystead_facade::enum_names::EnumName;
 use keystead_facade::{Bytes, Expected, KeyRange, Refused, arguments};
 use pyo3::exceptions::{PyOverflowError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
@@ -222,8 +222,8 @@ pub(crate) fn length(length: Option<Length>) -> Option<Duration> {
 }
 
 /// The variant of an enum, by its name.
-pub(crate) fn variant<T: Word>(word: &str) -> PyResult<T> {
-    T::from_word(word).map_err(refused)
+pub(crate) fn variant<T: EnumName>(name: &str) -> PyResult<T> {
+    T::from_enum_name(name).map_err(refused)
 }
 
 /// The condition of a write.

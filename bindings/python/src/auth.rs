@@ -2,7 +2,7 @@
 
 use keystead_facade as facade;
 use keystead_facade::Permission;
-use keystead_facade::words::Word as _;
+use keystead_facade::enum_names::EnumName as _;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
@@ -14,7 +14,7 @@ fn permissions(py: Python<'_>, permissions: Vec<Permission>) -> PyResult<Py<PyAn
     let each = permissions.into_iter().map(|permission| {
         let key = PyBytes::new(py, &permission.keys.key);
         let end = PyBytes::new(py, &permission.keys.end);
-        (permission.access.word(), key, end).into_py_any(py)
+        (permission.access.enum_name(), key, end).into_py_any(py)
     });
     list(py, each.collect::<PyResult<_>>()?)
 }

@@ -1,7 +1,7 @@
 //! Converts errors to exceptions. The exception classes are written in Python; the error's number selects one.
 
 use keystead_facade::Error;
-use keystead_facade::words::Word as _;
+use keystead_facade::enum_names::EnumName as _;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 
@@ -23,7 +23,7 @@ fn make(py: Python<'_>, error: Error) -> PyResult<Bound<'_, PyAny>> {
         error.kind as i32,
         error.message,
         error.code,
-        error.outcome.word(),
+        error.outcome.enum_name(),
         error.retryable,
         error.endpoint,
         current,

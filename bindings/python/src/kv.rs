@@ -1,6 +1,6 @@
 //! Reads and writes of keys.
 
-use keystead_facade::words::Word as _;
+use keystead_facade::enum_names::EnumName as _;
 use keystead_facade::{KeyRange, Put, Range, Scan, Sort, SortBy, arguments};
 use pyo3::prelude::*;
 
@@ -157,6 +157,9 @@ pub(crate) fn read(
 }
 
 fn sort(by: Option<&str>, descending: bool) -> PyResult<Option<Sort>> {
-    let by = by.map(SortBy::from_word).transpose().map_err(refused)?;
+    let by = by
+        .map(SortBy::from_enum_name)
+        .transpose()
+        .map_err(refused)?;
     Ok(arguments::sort(by, descending))
 }

@@ -1,7 +1,7 @@
 //! Converts a member's status, hash, alarms and snapshots.
 
 use keystead_facade as facade;
-use keystead_facade::words::Word as _;
+use keystead_facade::enum_names::EnumName as _;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
@@ -43,7 +43,7 @@ fn alarms(py: Python<'_>, alarms: facade::Alarms) -> PyResult<Py<PyAny>> {
     let each = alarms
         .alarms
         .into_iter()
-        .map(|alarm| (alarm.member_id, alarm.kind.word()).into_py_any(py));
+        .map(|alarm| (alarm.member_id, alarm.kind.enum_name()).into_py_any(py));
     list(py, each.collect::<PyResult<_>>()?)
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use keystead_facade as facade;
-use keystead_facade::words::{Word as _, reset_cause};
+use keystead_facade::enum_names::{EnumName as _, reset_cause};
 use keystead_facade::{EventKind, Notice};
 use pyo3::exceptions::PyNotImplementedError;
 use pyo3::intern;
@@ -43,7 +43,7 @@ impl Event {
         kv: &Bound<'_, KeyValue>,
         prev_kv: Option<&Bound<'_, KeyValue>>,
     ) -> PyResult<Event> {
-        let kind = EventKind::from_word(kind).map_err(refused)?;
+        let kind = EventKind::from_enum_name(kind).map_err(refused)?;
         Ok(Event {
             kind,
             kv: kv.get().0.clone(),

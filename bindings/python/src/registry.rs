@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keystead_facade as facade;
-use keystead_facade::words::{self, Word as _};
+use keystead_facade::enum_names::{self, EnumName as _};
 use keystead_facade::{
     CheckFailure, Endpoint, Loss, Register, RegistrationState, RegistryEntry, Service, arguments,
 };
@@ -144,14 +144,14 @@ fn registration_state(
         _ => (None, None),
     };
     (
-        words::registration_state(state),
+        enum_names::registration_state(state),
         revision,
-        loss.map(Loss::word),
+        loss.map(Loss::enum_name),
     )
 }
 
 fn seen_state((name, revision, why): SeenState) -> PyResult<RegistrationState> {
-    let why = why.map(|name| Loss::from_word(&name)).transpose();
+    let why = why.map(|name| Loss::from_enum_name(&name)).transpose();
     let why = why.map_err(refused)?;
     match (name.as_str(), revision, why) {
         ("registered", Some(revision), after) => {

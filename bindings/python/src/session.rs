@@ -1,7 +1,7 @@
 //! Sessions.
 
 use keystead_facade as facade;
-use keystead_facade::words::{self, Word as _};
+use keystead_facade::enum_names::{self, EnumName as _};
 use keystead_facade::{Loss, SessionState};
 use pyo3::prelude::*;
 
@@ -33,9 +33,12 @@ impl Session {
 
 /// The name of a state, and the cause of the loss if it is lost.
 pub(crate) fn state(state: SessionState) -> (&'static str, Option<&'static str>) {
-    (words::session_state(state), state.loss().map(Loss::word))
+    (
+        enum_names::session_state(state),
+        state.loss().map(Loss::enum_name),
+    )
 }
 
 answers! {
-    facade::Loss => |_, it| it.word();
+    facade::Loss => |_, it| it.enum_name();
 }

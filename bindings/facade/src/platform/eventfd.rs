@@ -7,12 +7,12 @@ use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 
 /// An eventfd.
 #[derive(Debug)]
-pub(crate) struct Wire(OwnedFd);
+pub(crate) struct WakeFd(OwnedFd);
 
-impl Wire {
-    pub(crate) fn new() -> io::Result<Wire> {
+impl WakeFd {
+    pub(crate) fn new() -> io::Result<WakeFd> {
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
-        Ok(Wire(eventfd(0, flags)?))
+        Ok(WakeFd(eventfd(0, flags)?))
     }
 
     pub(crate) fn write(&self) {

@@ -7,13 +7,13 @@ use rustix::fd::{AsFd, BorrowedFd};
 
 /// Both ends of a TCP connection within this process.
 #[derive(Debug)]
-pub(crate) struct Wire {
+pub(crate) struct WakeFd {
     reader: TcpStream,
     writer: TcpStream,
 }
 
-impl Wire {
-    pub(crate) fn new() -> io::Result<Wire> {
+impl WakeFd {
+    pub(crate) fn new() -> io::Result<WakeFd> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let writer = TcpStream::connect(listener.local_addr()?)?;
         // Other programs may have connected first. The listener's backlog limits their number.
@@ -26,7 +26,7 @@ impl Wire {
         writer.set_nodelay(true)?;
         writer.set_nonblocking(true)?;
         reader.set_nonblocking(true)?;
-        Ok(Wire { reader, writer })
+        Ok(WakeFd { reader, writer })
     }
 
     pub(crate) fn write(&self) {

@@ -1,5 +1,5 @@
 //! What the bindings do differently on each operating system: forks, signals, the exit of the process, and the descriptor that wakes an
-//! event loop. `unix.rs` and `windows.rs` define the same names, and so do the three kinds of `Wire`.
+//! event loop. `unix.rs` and `windows.rs` define the same names, and so do the three kinds of `WakeFd`.
 
 #[cfg(target_os = "linux")]
 mod eventfd;
@@ -12,11 +12,11 @@ mod pipe;
 mod system;
 
 #[cfg(target_os = "linux")]
-pub(crate) use eventfd::Wire;
+pub(crate) use eventfd::WakeFd;
 #[cfg(windows)]
-pub(crate) use loopback::Wire;
+pub(crate) use loopback::WakeFd;
 #[cfg(all(unix, not(target_os = "linux")))]
-pub(crate) use pipe::Wire;
+pub(crate) use pipe::WakeFd;
 pub use system::{at_exit, exit_has_ended_threads, path_from_bytes, without_cancellation};
 pub(crate) use system::{block_signals, descriptor_number, in_forked_child, without_signals};
 
@@ -31,31 +31,34 @@ mod tests {
     }
 
     /// Linux runs the wires of all systems.
-    macro_rules! test_wire {
-        ($test:ident, $wire:ty) => {
+    macro_rules! test_wake_fd {
+        ($test:ident, $wake_fd:ty) => {
             #[test]
             fn $test() {
-                let wire = <$wire>::new().expect("there are descriptors");
+                let wake_fd = <$wake_fd>::new().expect("there are descriptors");
                 for _ in 0..3 {
-                    assert!(!is_readable_within(wire.readable_end(), 0));
-                    assert!(!wire.read());
-                    wire.write();
-                    assert!(is_readable_within(wire.readable_end(), 60));
-                    assert!(wire.read());
+                    assert!(!is_readable_within(wake_fd.readable_end(), 0));
+                    assert!(!wake_fd.read());
+                    wake_fd.write();
+                    assert!(is_readable_within(wake_fd.readable_end(), 60));
+                    assert!(wake_fd.read());
                 }
             }
         };
     }
 
     #[cfg(target_os = "linux")]
-    test_wire!(
+    test_wake_fd!(
         an_eventfd_is_readable_from_a_write_to_a_read,
-        super::eventfd::Wire
+        super::eventfd::WakeFd
     );
     #[cfg(unix)]
-    test_wire!(a_pipe_is_readable_from_a_write_to_a_read, super::pipe::Wire);
-    test_wire!(
+    test_wake_fd!(
+        a_pipe_is_readable_from_a_write_to_a_read,
+        super::pipe::WakeFd
+    );
+    test_wake_fd!(
         a_loopback_socket_is_readable_from_a_write_to_a_read,
-        super::loopback::Wire
+        super::loopback::WakeFd
     );
 }

@@ -7,19 +7,19 @@ use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
 
 /// A pipe.
 #[derive(Debug)]
-pub(crate) struct Wire {
+pub(crate) struct WakeFd {
     reader: OwnedFd,
     writer: OwnedFd,
 }
 
-impl Wire {
-    pub(crate) fn new() -> io::Result<Wire> {
+impl WakeFd {
+    pub(crate) fn new() -> io::Result<WakeFd> {
         let (reader, writer) = rustix::pipe::pipe()?;
         for end in [&reader, &writer] {
             fcntl_setfd(end, FdFlags::CLOEXEC)?;
             ioctl_fionbio(end, true)?;
         }
-        Ok(Wire { reader, writer })
+        Ok(WakeFd { reader, writer })
     }
 
     pub(crate) fn write(&self) {

@@ -53,7 +53,7 @@ public class Auth internal constructor(private val client: Client) {
 
     /** Grants a role access to keys. */
     public suspend fun grantPermission(role: String, access: Access, keys: Keys): Unit =
-        client.request("Client.grantPermission").text(role).text(access.word).keys(keys).done()
+        client.request("Client.grantPermission").text(role).text(access.nativeName).keys(keys).done()
 
     /** Revokes the permission for exactly these keys from a role. */
     public suspend fun revokePermission(role: String, keys: Keys): Unit =
@@ -64,7 +64,7 @@ public class Auth internal constructor(private val client: Client) {
 public data class AuthStatus(val enabled: Boolean, val revision: Long)
 
 /** What a permission allows. */
-public enum class Access(internal val word: String) {
+public enum class Access(internal val nativeName: String) {
     READ("read"),
     WRITE("write"),
     READ_WRITE("readwrite"),
@@ -74,8 +74,8 @@ public enum class Access(internal val word: String) {
 public data class Permission(val access: Access, val key: Bytes, val end: Bytes) {
     internal companion object {
         fun read(reply: Reply): Permission {
-            val word = reply.text()
-            return Permission(Access.entries.first { it.word == word }, reply.bytes(), reply.bytes())
+            val name = reply.text()
+            return Permission(Access.entries.first { it.nativeName == name }, reply.bytes(), reply.bytes())
         }
     }
 }

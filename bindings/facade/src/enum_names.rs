@@ -7,53 +7,53 @@ use keystead_client::{
 
 use crate::refused::Refused;
 
-/// A value that has a name.
-pub trait Word: Copy + PartialEq + 'static {
+/// An enum whose variants have names.
+pub trait EnumName: Copy + PartialEq + 'static {
     /// What the values are, for the message about an unknown name.
     const WHAT: &'static str;
     /// All values with their names.
     const ALL: &'static [(Self, &'static str)];
 
     /// The value's name. `unknown` for a value that a newer client adds.
-    fn word(self) -> &'static str {
+    fn enum_name(self) -> &'static str {
         let mut all = Self::ALL.iter();
         all.find(|(value, _)| *value == self)
-            .map_or("unknown", |(_, word)| word)
+            .map_or("unknown", |(_, name)| name)
     }
 
     /// The value with this name.
     ///
     /// # Errors
     /// No value has this name.
-    fn from_word(word: &str) -> Result<Self, Refused> {
+    fn from_enum_name(name: &str) -> Result<Self, Refused> {
         let mut all = Self::ALL.iter();
-        let found = all.find(|(_, known)| *known == word);
+        let found = all.find(|(_, known)| *known == name);
         found.map(|(value, _)| *value).ok_or_else(|| {
-            let words: Vec<&str> = Self::ALL.iter().map(|(_, word)| *word).collect();
-            let words = words.join(", ");
+            let names: Vec<&str> = Self::ALL.iter().map(|(_, name)| *name).collect();
+            let names = names.join(", ");
             Refused::Value(format!(
-                "{} must be one of {words}, not {word:?}",
+                "{} must be one of {names}, not {name:?}",
                 Self::WHAT
             ))
         })
     }
 }
 
-macro_rules! words {
-    ($type:ty, $what:literal: $($value:expr => $word:literal),+ $(,)?) => {
-        impl Word for $type {
+macro_rules! enum_names {
+    ($type:ty, $what:literal: $($value:expr => $name:literal),+ $(,)?) => {
+        impl EnumName for $type {
             const WHAT: &'static str = $what;
-            const ALL: &'static [(Self, &'static str)] = &[$(($value, $word)),+];
+            const ALL: &'static [(Self, &'static str)] = &[$(($value, $name)),+];
         }
     };
 }
 
-words!(Outcome, "an outcome":
+enum_names!(Outcome, "an outcome":
     Outcome::NotApplied => "not_applied",
     Outcome::Applied => "applied",
     Outcome::Unknown => "unknown",
 );
-words!(Loss, "the cause of a loss":
+enum_names!(Loss, "the cause of a loss":
     Loss::Expired => "expired",
     Loss::Revoked => "revoked",
     Loss::Forgotten => "forgotten",
@@ -61,39 +61,39 @@ words!(Loss, "the cause of a loss":
     Loss::Paused => "paused",
     Loss::Forked => "forked",
 );
-words!(SortBy, "sort_by":
+enum_names!(SortBy, "sort_by":
     SortBy::Key => "key",
     SortBy::Version => "version",
     SortBy::CreateRevision => "create_revision",
     SortBy::ModRevision => "mod_revision",
     SortBy::Value => "value",
 );
-words!(EventKind, "the kind of an event":
+enum_names!(EventKind, "the kind of an event":
     EventKind::Put => "put",
     EventKind::Delete => "delete",
 );
-words!(Relation, "a relation":
+enum_names!(Relation, "a relation":
     Relation::Equal => "==",
     Relation::NotEqual => "!=",
     Relation::Greater => ">",
     Relation::Less => "<",
 );
-words!(Isolation, "an isolation level":
+enum_names!(Isolation, "an isolation level":
     Isolation::SerializableSnapshot => "serializable_snapshot",
     Isolation::Serializable => "serializable",
     Isolation::RepeatableReads => "repeatable_reads",
     Isolation::ReadCommitted => "read_committed",
 );
-words!(AlarmKind, "the kind of an alarm":
+enum_names!(AlarmKind, "the kind of an alarm":
     AlarmKind::NoSpace => "no_space",
     AlarmKind::Corrupt => "corrupt",
 );
-words!(Access, "access":
+enum_names!(Access, "access":
     Access::Read => "read",
     Access::Write => "write",
     Access::ReadWrite => "readwrite",
 );
-words!(Pick, "the way to pick":
+enum_names!(Pick, "the way to pick":
     Pick::RoundRobin => "round_robin",
     Pick::Random => "random",
     Pick::Weighted => "weighted",

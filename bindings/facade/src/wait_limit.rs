@@ -9,22 +9,22 @@ use crate::task::Op;
 const TICK: Duration = Duration::from_millis(20);
 
 /// How long a thread waits for its call.
-pub(crate) struct Patience<'a> {
+pub(crate) struct WaitLimit<'a> {
     limit: Option<(Duration, Instant)>,
     /// Cancelling it wakes the thread.
     pub(crate) op: Op,
     interrupted: Option<&'a mut dyn FnMut() -> bool>,
 }
 
-impl<'a> Patience<'a> {
+impl<'a> WaitLimit<'a> {
     pub(crate) fn new(
         limit: Option<Duration>,
         op: Op,
         interrupted: Option<&'a mut dyn FnMut() -> bool>,
-    ) -> Patience<'a> {
+    ) -> WaitLimit<'a> {
         // A limit beyond the clock's range is none.
         let until = |limit| Some((limit, Instant::now().checked_add(limit)?));
-        Patience {
+        WaitLimit {
             limit: limit.and_then(until),
             op,
             interrupted,
