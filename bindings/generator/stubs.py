@@ -1,6 +1,6 @@
 """Writes the stubs of Python's classes from the annotations of their methods.
 
-The classes for threads and for asyncio, such as `Lock` and `AsyncLock`, inherit their methods from one class, `LockVerbs`. A type checker
+The classes for threads and for asyncio, such as `Lock` and `AsyncLock`, inherit their methods from one class, `LockMethods`. A type checker
 cannot follow that, so the stub lists the methods in both, each with its own types.
 """
 
@@ -46,7 +46,7 @@ class Package:
 def files() -> Files:
     """A stub for each module that has a class with a face, or the methods that such classes share."""
     package = Package()
-    names = [name for name in package.classes if package.has_face(name) or name.endswith("Verbs")]
+    names = [name for name in package.classes if package.has_face(name) or name.endswith("Methods")]
     modules = {package.origins[name][1:] for name in names}
     return {PACKAGE / f"{module}.pyi": _stub(package, module) for module in sorted(modules)}
 
@@ -114,8 +114,8 @@ def _is_public(owner: str, function: Function) -> bool:
 def _method(function: Function, of_asyncio: bool) -> str:
     decorators = [ast.unparse(decorator) for decorator in function.decorator_list]
     result = ast.unparse(function.returns or ast.Constant(None))
-    # `rescued` supplies the argument `taken`, and is otherwise invisible, as is `pickled_as_call`.
-    decorators = [decorator for decorator in decorators if not decorator.startswith(("rescued(", "pickled_as_call"))]
+    # `cleanup_on_error` supplies the argument `taken`, and is otherwise invisible, as is `pickled_as_call`.
+    decorators = [each for each in decorators if not each.startswith(("cleanup_on_error(", "pickled_as_call"))]
     arguments = ast.unparse(function.args).replace(", taken: list[Any]", "")
     if "awaited" in decorators:
         decorators.remove("awaited")

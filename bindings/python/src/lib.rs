@@ -10,6 +10,7 @@ mod auth;
 mod cache;
 mod call;
 mod check;
+mod cleanup;
 mod client;
 mod cluster;
 mod election;
@@ -28,7 +29,6 @@ mod notices;
 mod objects;
 mod records;
 mod registry;
-mod rescued;
 mod reservation;
 mod server;
 mod session;
@@ -47,6 +47,8 @@ mod _native {
     #[pymodule_export]
     use super::call::Call;
     #[pymodule_export]
+    use super::cleanup::CleanupOnError;
+    #[pymodule_export]
     use super::loops::Loop;
     #[pymodule_export]
     use super::notices::{Diff, Disconnected, Event, Events, Progress, Reset, Resumed};
@@ -58,8 +60,6 @@ mod _native {
     };
     #[pymodule_export]
     use super::records::{DeleteResult, Header, KeyValue, PutResult, RangeResult, TxnResult};
-    #[pymodule_export]
-    use super::rescued::Rescued;
     #[pymodule_export]
     use super::server::Launcher;
     #[pymodule_export]

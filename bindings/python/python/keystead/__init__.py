@@ -13,6 +13,14 @@ such as lost connections to the logger "keystead" of `logging`.
 import atexit as _atexit
 
 from . import _log, _native
+from ._admin import (
+    AsyncAuth,
+    AsyncCluster,
+    AsyncMaintenance,
+    Auth,
+    Cluster,
+    Maintenance,
+)
 from ._cache import AsyncCache, AsyncCacheSubscription, Cache, CacheSubscription
 from ._candidate import AsyncCandidate, Candidate
 from ._check import Check
@@ -76,14 +84,6 @@ from ._native import (
     Reset,
     Resumed,
     TxnResult,
-)
-from ._operate import (
-    AsyncAuth,
-    AsyncCluster,
-    AsyncMaintenance,
-    Auth,
-    Cluster,
-    Maintenance,
 )
 from ._queue import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
 from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock, Semaphore

@@ -6,17 +6,17 @@ from collections.abc import Iterator, Mapping
 from types import TracebackType
 from typing import Any, Self, TypeVar, overload
 
-from . import _taking
+from . import _signal_safe
 from ._errors import KeysteadError
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._native import KeyValue
-from ._reopened import Reopened
+from ._reopen_after_fork import ReopenedAfterFork
 from ._values import CacheNotice, Data, Lag, Length
 
 _T = TypeVar("_T")
 
 
-class CacheVerbs(Reopened, Mapping[bytes, KeyValue]):
+class CacheMethods(ReopenedAfterFork, Mapping[bytes, KeyValue]):
     """A copy of a key range in memory: a mapping from keys, `str` or `bytes`, to `KeyValue`.
 
     All keys are of one revision at any moment. Reading sends nothing and returns the keys as they were
@@ -94,8 +94,8 @@ class CacheVerbs(Reopened, Mapping[bytes, KeyValue]):
         return self is other
 
 
-class Cache(CacheVerbs, Blocking):
-    __doc__ = CacheVerbs.__doc__
+class Cache(CacheMethods, Blocking):
+    __doc__ = CacheMethods.__doc__
 
     @overload
     def get(self, key: Data, default: None = None, *, linearizable: bool = False) -> KeyValue | None: ...
@@ -117,8 +117,8 @@ class Cache(CacheVerbs, Blocking):
         self.close()
 
 
-class AsyncCache(CacheVerbs, OnLoop):
-    __doc__ = CacheVerbs.__doc__
+class AsyncCache(CacheMethods, OnLoop):
+    __doc__ = CacheMethods.__doc__
 
     @overload
     def get(self, key: Data, default: None = None) -> KeyValue | None: ...
@@ -144,7 +144,7 @@ class AsyncCache(CacheVerbs, OnLoop):
         self.close()
 
 
-class SubscriptionVerbs:
+class SubscriptionMethods:
     """The changes of a cache. Iterating returns `CacheNotice`s: first all keys, then every change.
 
     A reader that is too slow to receive every change gets all keys again. As a context manager it is cancelled at the
@@ -164,12 +164,12 @@ class SubscriptionVerbs:
         return None
 
 
-_notice = _taking.record(CacheNotice)
-_first = _taking.first_as(_notice)
+_notice = _signal_safe.record(CacheNotice)
+_first = _signal_safe.first_as(_notice)
 
 
-class CacheSubscription(SubscriptionVerbs, Blocking):
-    __doc__ = SubscriptionVerbs.__doc__
+class CacheSubscription(SubscriptionMethods, Blocking):
+    __doc__ = SubscriptionMethods.__doc__
 
     def next(self, timeout: Length | None = None) -> CacheNotice | None:
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
@@ -196,8 +196,8 @@ class CacheSubscription(SubscriptionVerbs, Blocking):
         self.cancel()
 
 
-class AsyncCacheSubscription(SubscriptionVerbs, OnLoop):
-    __doc__ = SubscriptionVerbs.__doc__
+class AsyncCacheSubscription(SubscriptionMethods, OnLoop):
+    __doc__ = SubscriptionMethods.__doc__
 
     @awaited
     async def next(self, timeout: Length | None = None) -> CacheNotice | None:

@@ -21,7 +21,7 @@ _MIN_PAUSE_SECS = 1.0
 _MAX_PAUSE_SECS = 16.0
 
 
-class CandidateVerbs:
+class CandidateMethods:
     """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
     program keeps no reference to it. As a context manager it is closed at the end of the block.
     """
@@ -77,8 +77,8 @@ class CandidateVerbs:
             self._leadership = None
 
 
-class Candidate(CandidateVerbs, Blocking):
-    __doc__ = CandidateVerbs.__doc__
+class Candidate(CandidateMethods, Blocking):
+    __doc__ = CandidateMethods.__doc__
 
     def _start(self) -> None:
         self._closed, self._stop = threading.Event(), threading.Event()
@@ -119,8 +119,8 @@ class Candidate(CandidateVerbs, Blocking):
         self.close()
 
 
-class AsyncCandidate(CandidateVerbs, OnLoop):
-    __doc__ = CandidateVerbs.__doc__
+class AsyncCandidate(CandidateMethods, OnLoop):
+    __doc__ = CandidateMethods.__doc__
 
     def _start(self) -> None:
         self._closed = False
@@ -139,7 +139,7 @@ class AsyncCandidate(CandidateVerbs, OnLoop):
     async def _campaign(self) -> None:
         while True:
             with self._round():
-                async with await self._taking(self._request(), self._elected) as leadership:
+                async with await self._run_for_guard(self._request(), self._elected) as leadership:
                     with self._term(leadership):
                         await self._function(leadership)
             # The function may have caught its cancellation.

@@ -8,8 +8,9 @@ from os import PathLike
 from types import TracebackType
 from typing import Literal, Self, TypeVar
 
+from ._admin import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance
 from ._cache import AsyncCache, Cache
-from ._client_verbs import ClientVerbs
+from ._client_methods import ClientMethods
 from ._election import AsyncElection, Election
 from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
@@ -17,7 +18,6 @@ from ._job import AsyncJob, Job
 from ._lock import AsyncLock, Lock
 from ._modes import Blocking, OnLoop, awaited
 from ._native import Header, KeyValue
-from ._operate import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance
 from ._queue import AsyncQueue, Queue
 from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock, Semaphore
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
@@ -30,8 +30,8 @@ _T = TypeVar("_T")
 
 
 @own_examples
-class Client(ClientVerbs, Blocking):
-    __doc__ = ClientVerbs.__doc__
+class Client(ClientMethods, Blocking):
+    __doc__ = ClientMethods.__doc__
 
     _Scan, _Watch, _Session, _Lease = Scan, Watch, Session, Lease
     _Lock, _Election, _Job = Lock, Election, Job
@@ -182,8 +182,8 @@ class Client(ClientVerbs, Blocking):
 
 
 @own_examples
-class AsyncClient(ClientVerbs, OnLoop):
-    __doc__ = ClientVerbs.__doc__
+class AsyncClient(ClientMethods, OnLoop):
+    __doc__ = ClientMethods.__doc__
 
     _Scan, _Watch, _Session, _Lease = AsyncScan, AsyncWatch, AsyncSession, AsyncLease
     _Lock, _Election, _Job = AsyncLock, AsyncElection, AsyncJob

@@ -6,6 +6,7 @@ from os import PathLike
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
 
+from ._admin import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance
 from ._cache import AsyncCache, Cache
 from ._check import Check
 from ._election import AsyncElection, Election
@@ -14,7 +15,6 @@ from ._job import AsyncJob, Job
 from ._lock import AsyncLock, Lock
 from ._modes import Opening
 from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
-from ._operate import AsyncAuth, AsyncCluster, AsyncMaintenance, Auth, Cluster, Maintenance
 from ._queue import AsyncQueue, Queue
 from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock, Semaphore
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver

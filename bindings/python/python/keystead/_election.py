@@ -8,20 +8,20 @@ from collections.abc import Awaitable, Callable
 from types import TracebackType
 from typing import Any, Self
 
-from . import _background, _taking
+from . import _background, _signal_safe
 from ._blocks import Site
 from ._candidate import AsyncCandidate, Candidate
-from ._claims import Demand
+from ._cleanup import cleanup_on_error, release_in_background
+from ._deadlock import Demand
 from ._errors import Closed
-from ._guard import Taking, _AsyncGuard, _BlockingGuard
+from ._guard import GuardFactory, _AsyncGuard, _BlockingGuard
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._native import KeyValue
 from ._pickling import PickledAsCall
-from ._rescue import let_go, rescued
 from ._values import Data, LeaderEvent, Length
 
 
-class LeadershipVerbs:
+class LeadershipMethods:
     """The leadership of an election that this candidate has won. It is also a guard, with all methods of `Guard`. As
     a context manager it resigns at the end of the block.
     """
@@ -38,10 +38,10 @@ class LeadershipVerbs:
         return self._run(self._native.proclaim(value))
 
 
-class Leadership(LeadershipVerbs, _BlockingGuard):
-    __doc__ = LeadershipVerbs.__doc__
+class Leadership(LeadershipMethods, _BlockingGuard):
+    __doc__ = LeadershipMethods.__doc__
 
-    @rescued(let_go)
+    @cleanup_on_error(release_in_background)
     def resign(self) -> None:
         """Resigns, so that the next candidate leads. Resigning again does nothing. Raises `LockLost` if this
         candidate had lost the leadership before.
@@ -49,8 +49,8 @@ class Leadership(LeadershipVerbs, _BlockingGuard):
         self._release()
 
 
-class AsyncLeadership(LeadershipVerbs, _AsyncGuard):
-    __doc__ = LeadershipVerbs.__doc__
+class AsyncLeadership(LeadershipMethods, _AsyncGuard):
+    __doc__ = LeadershipMethods.__doc__
     _Blocking = Leadership
 
     @awaited
@@ -61,7 +61,7 @@ class AsyncLeadership(LeadershipVerbs, _AsyncGuard):
         await self._release()
 
 
-class ElectionVerbs(Taking, PickledAsCall):
+class ElectionMethods(GuardFactory, PickledAsCall):
     """An election by name. Candidates lead in the order in which they campaigned. Candidates of Go's
     `concurrency.Election` with the same name take part in the same election.
     """
@@ -98,10 +98,10 @@ class ElectionVerbs(Taking, PickledAsCall):
         return kind(request, lambda native: self._Guard(native, self._demand, Site()), function, str(self._demand))
 
 
-_leader_event = _taking.first_as(_taking.record(LeaderEvent))
+_leader_event = _signal_safe.first_as(_signal_safe.record(LeaderEvent))
 
 
-class LeaderObserverVerbs:
+class LeaderObserverMethods:
     """The leaders of an election. Iterating returns `LeaderEvent`s until `close`. As a context manager it closes at the
     end of the block.
     """
@@ -122,8 +122,8 @@ class LeaderObserverVerbs:
         self._native.close()
 
 
-class LeaderObserver(LeaderObserverVerbs, Blocking):
-    __doc__ = LeaderObserverVerbs.__doc__
+class LeaderObserver(LeaderObserverMethods, Blocking):
+    __doc__ = LeaderObserverMethods.__doc__
 
     def __iter__(self) -> Self:
         return self
@@ -145,8 +145,8 @@ class LeaderObserver(LeaderObserverVerbs, Blocking):
         self.close()
 
 
-class AsyncLeaderObserver(LeaderObserverVerbs, OnLoop):
-    __doc__ = LeaderObserverVerbs.__doc__
+class AsyncLeaderObserver(LeaderObserverMethods, OnLoop):
+    __doc__ = LeaderObserverMethods.__doc__
 
     def __aiter__(self) -> Self:
         return self
@@ -168,8 +168,8 @@ class AsyncLeaderObserver(LeaderObserverVerbs, OnLoop):
         self.close()
 
 
-class Election(ElectionVerbs, Blocking):
-    __doc__ = ElectionVerbs.__doc__
+class Election(ElectionMethods, Blocking):
+    __doc__ = ElectionMethods.__doc__
     _Guard = Leadership
     _Observer = LeaderObserver
 
@@ -191,8 +191,8 @@ class Election(ElectionVerbs, Blocking):
         return self._candidate(Candidate, value, function)
 
 
-class AsyncElection(ElectionVerbs, OnLoop):
-    __doc__ = ElectionVerbs.__doc__
+class AsyncElection(ElectionMethods, OnLoop):
+    __doc__ = ElectionMethods.__doc__
     _Guard = AsyncLeadership
     _Observer = AsyncLeaderObserver
 

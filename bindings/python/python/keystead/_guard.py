@@ -10,19 +10,19 @@ from typing import Any, Self, TypeVar
 
 from . import _background
 from ._blocks import Site
-from ._claims import Claim
+from ._cancel_on_loss import CancelledOnLoss, warn_of_abandoned_thread
+from ._cleanup import cleanup_on_error, release_in_background
+from ._deadlock import Holding
+from ._drop_warning import WarnsOnDrop
 from ._errors import KeysteadError, LockLost
-from ._held import CancelledOnLoss, warn_of_abandoned_thread
-from ._kept import Kept
 from ._modes import Blocking, OnLoop, Returns, awaited, wait
 from ._native import Compare, Op, PutResult, TxnResult
-from ._rescue import let_go, rescued
 from ._values import Data, HasLease, Length, State
 
 _T = TypeVar("_T")
 
 
-class GuardVerbs(Kept):
+class GuardMethods(WarnsOnDrop):
     """A held lock, permit or leadership.
 
     `put` and `txn` write only if it is still held, which the server checks. Writes to other systems should carry the
@@ -38,7 +38,7 @@ class GuardVerbs(Kept):
     def __init__(self, native: Any, demand: Any, site: Any) -> None:
         self._native = native
         self._demand = demand
-        self._claim = Claim(demand, native, site)
+        self._holding = Holding(demand, native, site)
         self._place = site.place
 
     @property
@@ -95,14 +95,14 @@ class GuardVerbs(Kept):
         state = "released" if self._native.released else self.state.name
         return f"<{type(self).__name__} of {self.key!r}, fencing token {self.fencing_token}, {state}>"
 
-    def _let_go(self):
+    def _release_in_background(self):
         """Starts the release. Returns the call that waits for it, which fails if the lock had been lost before."""
         self._before_release()
         return self._native.release().detach()
 
     def _before_release(self) -> None:
         self._place = None
-        self._claim.withdraw()
+        self._holding.withdraw()
         if self._callbacks is not None:
             self._callbacks.before_release()
 
@@ -112,10 +112,10 @@ class GuardVerbs(Kept):
 
     def _begin_block(self, site, *, scoped=True):
         """Notes that the function at `site` must release the lock."""
-        if site is self._claim.site:
-            self._claim.in_block, self._claim.scoped = True, scoped
+        if site is self._holding.site:
+            self._holding.in_block, self._holding.scoped = True, scoped
         else:
-            self._claim = Claim(self._demand, self._native, site, in_block=True, scoped=scoped)
+            self._holding = Holding(self._demand, self._native, site, in_block=True, scoped=scoped)
 
     def _dropped(self):
         return f"the {self._demand.kind} {self._demand.name!r} is released" if self.held else None
@@ -146,7 +146,7 @@ class _LossCallbacks:
         return not self._native.released or self._was_lost
 
 
-class _BlockingGuard(GuardVerbs, Blocking):
+class _BlockingGuard(GuardMethods, Blocking):
     def on_lost(self, callback: Callable[[str], object]) -> None:
         """Calls `callback` with the cause, on a thread of its own, if this is lost before it is released."""
         _background.check_callback(callback, may_be_async=False)
@@ -159,19 +159,19 @@ class _BlockingGuard(GuardVerbs, Blocking):
 
         _background.on_thread("keystead-on-lost", report)
 
-    @rescued(let_go)
+    @cleanup_on_error(release_in_background)
     def __enter__(self) -> Self:
         self._begin_block(Site())
         return self
 
-    @rescued(let_go)
+    @cleanup_on_error(release_in_background)
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         if self._native.released:
             return
         if kind is None:
-            # The rescue releases a lost lock, without waiting for a server that may be out of reach.
+            # The cleanup releases a lost lock, without waiting for a server that may be out of reach.
             self._native.check()
             self._release()
             return
@@ -182,19 +182,19 @@ class _BlockingGuard(GuardVerbs, Blocking):
             error.add_note(f"the release failed as well: {failed}")
 
     def _release(self):
-        wait(self._let_go())
+        wait(self._release_in_background())
 
 
 class Guard(_BlockingGuard):
-    __doc__ = GuardVerbs.__doc__
+    __doc__ = GuardMethods.__doc__
 
-    @rescued(let_go)
+    @cleanup_on_error(release_in_background)
     def unlock(self) -> None:
         """Releases the lock. Unlocking it again does nothing. Raises `LockLost` if it had been lost before."""
         self._release()
 
 
-class _AsyncGuard(GuardVerbs, OnLoop):
+class _AsyncGuard(GuardMethods, OnLoop):
     _Blocking = Guard
 
     def __init__(self, native: Any, demand: Any, site: Any) -> None:
@@ -237,7 +237,7 @@ class _AsyncGuard(GuardVerbs, OnLoop):
             guard.check()
             return function(guard, *args)
         finally:
-            guard._claim.withdraw()
+            guard._holding.withdraw()
             self._threads.discard(site)
             if self._given_up and not self._threads:
                 self._native.release_in_background()
@@ -247,12 +247,12 @@ class _AsyncGuard(GuardVerbs, OnLoop):
             self._begin_block(Site())
             self._body = CancelledOnLoss(self._native.lost(None), self._is_given_up)
         except BaseException:
-            self._let_go()
+            self._release_in_background()
             raise
         return self
 
     # No coroutine, because one that is interrupted before its first step would release nothing.
-    @rescued(let_go)
+    @cleanup_on_error(release_in_background)
     def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> Returns[None]:
@@ -262,30 +262,30 @@ class _AsyncGuard(GuardVerbs, OnLoop):
         cancelled = body is not None and body.end(error)
         if given_up and not cancelled:
             return _released(None)
-        warn_of_abandoned_thread(error, self._demand, self._claim.site.place)
+        warn_of_abandoned_thread(error, self._demand, self._holding.site.place)
         if kind is None or cancelled:
-            # The rescue releases a lost lock, without waiting for a server that may be out of reach.
+            # The cleanup releases a lost lock, without waiting for a server that may be out of reach.
             try:
                 self._native.check()
             except KeysteadError as lost:
                 raise lost from error
-        return _released(self._let_go(), error)
+        return _released(self._release_in_background(), error)
 
     def _is_given_up(self):
         return self._given_up or self._native.released
 
-    def _let_go(self):
+    def _release_in_background(self):
         """Returns None if the release is left to a thread."""
         self._given_up = True
         if not self._threads:
-            return super()._let_go()
+            return super()._release_in_background()
         self._place = None
-        self._claim.withdraw()
+        self._holding.withdraw()
         return None
 
     def _release(self):
         """Starts the release. Returns the coroutine that waits for it."""
-        return _released(self._let_go())
+        return _released(self._release_in_background())
 
 
 @awaited
@@ -301,7 +301,7 @@ async def _released(release, error=None):
 
 
 class AsyncGuard(_AsyncGuard):
-    __doc__ = GuardVerbs.__doc__
+    __doc__ = GuardMethods.__doc__
 
     @awaited
     async def unlock(self) -> None:
@@ -309,7 +309,7 @@ class AsyncGuard(_AsyncGuard):
         await self._release()
 
 
-class Taking:
+class GuardFactory:
     """Runs the calls that return a guard, an instance of `_Guard`."""
 
     def _take(self, request, demand, timeout):
@@ -319,4 +319,4 @@ class Taking:
 
     def _take_if_free(self, call, demand):
         site = Site()
-        return self._taking(call, lambda native: self._Guard(native, demand, site))
+        return self._run_for_guard(call, lambda native: self._Guard(native, demand, site))

@@ -12,12 +12,12 @@ from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
 from ._blocks import Blocks, Site
+from ._cancel_on_loss import CancelledOnLoss, warn_of_abandoned_thread
+from ._cleanup import cleanup_on_error
 from ._errors import KeysteadError, LockLost
 from ._event_loop import running_loop
-from ._held import CancelledOnLoss, warn_of_abandoned_thread
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._pickling import PickledAsCall, pickled_as_call
-from ._rescue import rescued
 from ._tick import Tick, native_start
 from ._values import Data, JobStatus, Length, jobs
 
@@ -127,7 +127,7 @@ class JobRun:
         return 1, output + "".join(traceback.format_exception(error))
 
 
-class JobVerbs(PickledAsCall):
+class JobMethods(PickledAsCall):
     """A job: a context manager whose block gets a `JobRun`, or None if there is nothing to do. In asyncio the body
     is cancelled when the run is lost.
 
@@ -181,8 +181,8 @@ class JobVerbs(PickledAsCall):
             block.acquired._record(error)
 
 
-class Job(JobVerbs, Blocking):
-    __doc__ = JobVerbs.__doc__
+class Job(JobMethods, Blocking):
+    __doc__ = JobMethods.__doc__
 
     def __call__(self, function: Callable[_P, _T]) -> Callable[_P, _T | None]:
         self._check_decorated(function)
@@ -206,7 +206,7 @@ class Job(JobVerbs, Blocking):
             raise
         return run._native and run
 
-    @rescued(JobVerbs._abandon, taken=True)
+    @cleanup_on_error(JobMethods._abandon, taken=True)
     def __exit__(
         self,
         taken: list[Any],
@@ -222,8 +222,8 @@ class Job(JobVerbs, Blocking):
             _report(failed, error)
 
 
-class AsyncJob(JobVerbs, OnLoop):
-    __doc__ = JobVerbs.__doc__
+class AsyncJob(JobMethods, OnLoop):
+    __doc__ = JobMethods.__doc__
 
     def __call__(self, function: Callable[_P, Coroutine[Any, Any, _T]]) -> Callable[_P, Coroutine[Any, Any, _T | None]]:
         self._check_decorated(function)
@@ -264,7 +264,7 @@ class AsyncJob(JobVerbs, OnLoop):
             raise
         return run._native and run
 
-    @rescued(JobVerbs._abandon, taken=True)
+    @cleanup_on_error(JobMethods._abandon, taken=True)
     def __aexit__(
         self,
         taken: list[Any],
@@ -279,7 +279,7 @@ class AsyncJob(JobVerbs, OnLoop):
         if body is not None:
             warn_of_abandoned_thread(error, "the run of the job", block.site.place)
         if cancelled:
-            # The rescue records the result, without waiting for a server that may be out of reach.
+            # The cleanup records the result, without waiting for a server that may be out of reach.
             raise LockLost("the run of the job was lost") from error
         return self._recorded(run._record(error), error)
 

@@ -11,7 +11,7 @@ from ._values import Data, HasLease, Length
 from ._watch import Scan
 
 
-class KvVerbs:
+class KvMethods:
     def get(self, key: Data) -> Returns[KeyValue | None]:
         """Reads one key, linearizably. Returns a `KeyValue`, or None if the key does not exist.
 

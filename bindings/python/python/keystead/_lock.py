@@ -9,13 +9,13 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from ._blocks import Site
-from ._claims import Demand
+from ._cleanup import cleanup_on_error
+from ._deadlock import Demand
 from ._errors import LockTimeout
-from ._guard import AsyncGuard, Guard, Taking
-from ._holds import Holds
+from ._guard import AsyncGuard, Guard, GuardFactory
+from ._held_guards import HeldGuards
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._pickling import PickledAsCall
-from ._rescue import rescued
 from ._values import Length
 
 _T = TypeVar("_T")
@@ -23,7 +23,7 @@ _Function = TypeVar("_Function", bound=Callable[..., Any])
 _AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
-class LockVerbs(Taking, PickledAsCall):
+class LockMethods(GuardFactory, PickledAsCall):
     """A lock by name. The server grants it in the order of the requests. It also excludes Go's `concurrency.Mutex`
     and etcdctl's `lock` of the same name.
 
@@ -42,7 +42,7 @@ class LockVerbs(Taking, PickledAsCall):
         self._client = client
         self._demand = Demand("lock", client._native.key_space, native.name)
         self._timeout = timeout
-        self._holds = Holds()
+        self._held_guards = HeldGuards()
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -64,14 +64,14 @@ class LockVerbs(Taking, PickledAsCall):
         """Whether the calling thread or task has taken the lock through this object, with `acquire` or in a block, and
         still holds it. According to the local clock; sends nothing.
         """
-        return (guard := self._holds.own()) is not None and guard.held
+        return (guard := self._held_guards.own()) is not None and guard.held
 
     @property
     def guard(self) -> Guard:
         """The guard of the lock that the calling thread or task has taken through this object, with `acquire` or in a
         block. Raises `RuntimeError` if it has taken none.
         """
-        if (guard := self._holds.own()) is None:
+        if (guard := self._held_guards.own()) is None:
             raise RuntimeError("the calling thread or task has not acquired the lock through this object")
         return guard
 
@@ -80,21 +80,21 @@ class LockVerbs(Taking, PickledAsCall):
         return self._client.range(prefix=self._native.name + b"/", count_only=True)
 
     def _abandon_release(self, taken):
-        if guard := self._holds.release(taken):
-            guard._let_go()
+        if guard := self._held_guards.release(taken):
+            guard._release_in_background()
 
-    @rescued(_abandon_release, taken=True)
+    @cleanup_on_error(_abandon_release, taken=True)
     def release(self, taken: list[Any]) -> Returns[None]:
         """Releases the lock that `acquire` took, on any thread or task. Raises `LockLost` if it had been lost before.
 
         Raises `RuntimeError` if this object has not acquired it, if another thread or task holds it in a `with` block,
         or if the caller's own `acquire` failed and the function that holds the lock still runs.
         """
-        return _found(self._holds.release(taken))._release()
+        return _found(self._held_guards.release(taken))._release()
 
     def _abandon_block(self, taken, *_):
-        if guard := self._holds.exit(taken):
-            guard._let_go()
+        if guard := self._held_guards.exit(taken):
+            guard._release_in_background()
 
     def _lock(self, timeout):
         return self._take(self._native.lock, self._demand, timeout)
@@ -112,8 +112,8 @@ class LockVerbs(Taking, PickledAsCall):
 
     def _discard(self, site, guard):
         """Undoes an acquisition that was interrupted before the application got the lock."""
-        guard._let_go()
-        self._holds.discard(site)
+        guard._release_in_background()
+        self._held_guards.discard(site)
 
 
 def _found(guard):
@@ -127,8 +127,8 @@ def _refuse_generator(function):
         raise TypeError("a lock cannot decorate a generator, whose body runs after the call: use `with` inside it")
 
 
-class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
-    __doc__ = LockVerbs.__doc__
+class Lock(LockMethods, Blocking, contextlib.ContextDecorator):
+    __doc__ = LockMethods.__doc__
     _Guard = Guard
 
     def acquire(self, blocking: bool = True, timeout: Length | None = None) -> bool:
@@ -138,14 +138,14 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
         default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
         respond.
         """
-        site = self._holds.attempt()
+        site = self._held_guards.attempt()
         try:
             guard = self._acquire(blocking, timeout)
         except LockTimeout:
             return False
         try:
             guard._begin_block(site, scoped=False)
-            self._holds.begin(site, guard, scoped=False)
+            self._held_guards.begin(site, guard, scoped=False)
         except BaseException:
             self._discard(site, guard)
             raise
@@ -164,16 +164,16 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
     def __enter__(self) -> Guard:
         guard = self.lock()
         # Reading the stack is the dearest step in Python, so the block shares the site of its acquisition.
-        site = guard._claim.site
+        site = guard._holding.site
         try:
             guard._begin_block(site)
-            self._holds.begin(site, guard)
+            self._held_guards.begin(site, guard)
         except BaseException:
             self._discard(site, guard)
             raise
         return guard
 
-    @rescued(LockVerbs._abandon_block, taken=True)
+    @cleanup_on_error(LockMethods._abandon_block, taken=True)
     def __exit__(
         self,
         taken: list[Any],
@@ -181,11 +181,11 @@ class Lock(LockVerbs, Blocking, contextlib.ContextDecorator):
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        return _found(self._holds.exit(taken)).__exit__(kind, error, traceback)
+        return _found(self._held_guards.exit(taken)).__exit__(kind, error, traceback)
 
 
-class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
-    __doc__ = LockVerbs.__doc__
+class AsyncLock(LockMethods, OnLoop, contextlib.AsyncContextDecorator):
+    __doc__ = LockMethods.__doc__
     _Guard = AsyncGuard
 
     def acquire(self, blocking: bool = True, timeout: Length | None = None) -> Returns[bool]:
@@ -196,7 +196,7 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
         default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
         respond.
         """
-        return self._acquired(self._holds.attempt(), self._acquire(blocking, timeout))
+        return self._acquired(self._held_guards.attempt(), self._acquire(blocking, timeout))
 
     @awaited
     async def _acquired(self, site, taking):
@@ -207,7 +207,7 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
         try:
             # This may be another task than the one at `site`.
             guard._begin_block(Site(), scoped=False)
-            self._holds.begin(site, guard, scoped=False)
+            self._held_guards.begin(site, guard, scoped=False)
         except BaseException:
             self._discard(site, guard)
             raise
@@ -239,13 +239,13 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
         site = Site()
         guard = await self.lock()
         try:
-            self._holds.begin(site, guard)
+            self._held_guards.begin(site, guard)
             return await guard.__aenter__()
         except BaseException:
             self._discard(site, guard)
             raise
 
-    @rescued(LockVerbs._abandon_block, taken=True)
+    @cleanup_on_error(LockMethods._abandon_block, taken=True)
     def __aexit__(
         self,
         taken: list[Any],
@@ -253,4 +253,4 @@ class AsyncLock(LockVerbs, OnLoop, contextlib.AsyncContextDecorator):
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> Returns[None]:
-        return _found(self._holds.exit(taken)).__aexit__(kind, error, traceback)
+        return _found(self._held_guards.exit(taken)).__aexit__(kind, error, traceback)

@@ -18,7 +18,7 @@ logger = logging.getLogger("keystead")
 logger.addHandler(logging.NullHandler())
 _starting = threading.Lock()
 # Held while the thread passes on records.
-_taking: "threading.Lock | None" = None
+_running: "threading.Lock | None" = None
 # The descriptor on which a green thread waits for records.
 _descriptor: int | None = None
 # Whether this process takes its log records. A forked child begins with its first call.
@@ -27,7 +27,7 @@ started = False
 
 def start() -> None:
     """Starts the thread that takes log records, unless it runs in this process already."""
-    global _descriptor, _taking, started
+    global _descriptor, _running, started
     _forks.notice()
     with _starting:
         # A thread that is started this late never runs.
@@ -40,14 +40,14 @@ def start() -> None:
             _descriptor = descriptor
             green.spawn(lambda: _take_green(green, descriptor, pid))
         else:
-            taking = threading.Lock()
-            taking.acquire()
+            running = threading.Lock()
+            running.acquire()
             # A daemon thread does not keep the process alive. `end` stops it.
-            taker = threading.Thread(target=_take_blocking, args=[taking], name="keystead-log", daemon=True)
+            taker = threading.Thread(target=_take_blocking, args=[running], name="keystead-log", daemon=True)
             # While the interpreter exits, no thread can be started. The client works without one.
             with contextlib.suppress(RuntimeError):
                 taker.start()
-                _taking = taking
+                _running = running
         started = True
 
 
@@ -55,8 +55,8 @@ def end() -> None:
     """Passes on the remaining records and ends the thread. Must run before the interpreter exits."""
     _forks.notice()
     _native.end_records()
-    if _taking is not None:
-        _taking.acquire(timeout=1)
+    if _running is not None:
+        _running.acquire(timeout=1)
     else:
         _take(_native.try_next_record)
 
@@ -68,9 +68,9 @@ def failure(message: str, error: BaseException) -> None:
         print(f"keystead: {message}\n", *traceback.format_exception(error), sep="", end="", file=sys.stderr)
 
 
-def _take_blocking(taking: threading.Lock) -> None:
+def _take_blocking(running: threading.Lock) -> None:
     _take(_native.next_record)
-    taking.release()
+    running.release()
     if _green.patcher():
         # `threading` was patched after this thread began, and would print a KeyError if it ended. The process is exiting.
         sleep(3600)
@@ -105,10 +105,10 @@ def _log(level: int, at: float, module: str, message: str, lost_before: int) -> 
 
 
 def _in_child() -> None:
-    global _descriptor, _starting, _taking, started
+    global _descriptor, _starting, _running, started
     if _descriptor is not None:
         _green.leave_to_parent(_descriptor)
-    _descriptor, _starting, _taking, started = None, threading.Lock(), None, False
+    _descriptor, _starting, _running, started = None, threading.Lock(), None, False
 
 
 _forks.in_child(_in_child)

@@ -3,7 +3,7 @@ with one of them.
 
 `_run` runs a call. `_open` runs a call whose result is a context manager; in asyncio its result can be awaited or
 entered. `_finish` runs a call that releases something: it continues in the background if its caller is interrupted or
-cancelled. `_taking` runs a call whose result is a guard or None, and releases that if it cannot deliver it.
+cancelled. `_run_for_guard` runs a call whose result is a guard or None, and releases that if it cannot deliver it.
 `_acquiring` does the same for the call that `request` returns for a timeout. Without a timeout, it first checks that
 the caller does not wait for itself.
 
@@ -21,11 +21,11 @@ from collections.abc import Coroutine
 from typing import Generic, NoReturn, TypeVar
 
 from . import _forks, _green, _log, _native, _platform
-from ._claims import suspect, warn_of_blocked_loop
+from ._cleanup import cleanup_on_error
+from ._deadlock import detect_deadlock, warn_of_blocked_loop
+from ._drop_warning import WarnsOnDrop
 from ._errors import DeadlineExceeded, KeysteadError, LockTimeout
 from ._event_loop import running_loop
-from ._kept import Kept
-from ._rescue import rescued
 
 _T = TypeVar("_T")
 
@@ -64,7 +64,7 @@ class Blocking:
     _open = _run
 
     @staticmethod
-    def _taking(call, wrap):
+    def _run_for_guard(call, wrap):
         if (native := wait(call)) is None:
             return None
         try:
@@ -75,24 +75,24 @@ class Blocking:
 
     @classmethod
     def _acquiring(cls, request, timeout, wrap, demand):
-        if timeout is None and (suspicion := suspect(demand, blocking=True)):
-            if suspicion.behind_writer:
+        if timeout is None and (deadlock := detect_deadlock(demand, blocking=True)):
+            if deadlock.behind_writer:
                 with contextlib.suppress(LockTimeout):
-                    return cls._taking(request(0), wrap)
+                    return cls._run_for_guard(request(0), wrap)
             try:
-                for probe in suspicion.probes():
+                for probe in deadlock.probes():
                     wait(probe)
             except KeysteadError:
                 pass
             else:
-                suspicion.report()
+                deadlock.report()
         if timeout is None and asyncio._get_running_loop() is not None:
             try:
-                return cls._taking(request(0), wrap)
+                return cls._run_for_guard(request(0), wrap)
             except DeadlineExceeded:
                 pass
             warn_of_blocked_loop(demand)
-        return cls._taking(request(timeout), wrap)
+        return cls._run_for_guard(request(timeout), wrap)
 
     @staticmethod
     def _finish(call):
@@ -111,7 +111,7 @@ class OnLoop:
         return Opening(_complete(call, wrap))
 
     @staticmethod
-    def _taking(call, wrap):
+    def _run_for_guard(call, wrap):
         return Awaited(_take(call, wrap))
 
     @staticmethod
@@ -143,17 +143,17 @@ async def _complete(call, wrap=None):
 
 async def _take(call, wrap, demand=None, request=None):
     # Checked here, because the call may run in another task than the one that created it.
-    if demand is not None and (suspicion := suspect(demand, blocking=False)):
-        if suspicion.behind_writer:
+    if demand is not None and (deadlock := detect_deadlock(demand, blocking=False)):
+        if deadlock.behind_writer:
             with contextlib.suppress(LockTimeout):
                 return await _take(request(0), wrap)
         try:
-            for probe in suspicion.probes():
+            for probe in deadlock.probes():
                 await _complete(probe)
         except KeysteadError:
             pass
         else:
-            suspicion.report()
+            deadlock.report()
     if (native := await _complete(call)) is None:
         return None
     try:
@@ -208,19 +208,19 @@ class Opening(Awaited):
 
     __slots__ = ("_opened",)
 
-    def _let_go(self, *_):
-        if isinstance(self._opened, Kept):
-            self._opened._let_go()
+    def _release_in_background(self, *_):
+        if isinstance(self._opened, WarnsOnDrop):
+            self._opened._release_in_background()
 
     async def __aenter__(self):
         self._opened = await self
         try:
             return await self._opened.__aenter__()
         except BaseException:
-            self._let_go()
+            self._release_in_background()
             raise
 
-    @rescued(_let_go)
+    @cleanup_on_error(_release_in_background)
     def __aexit__(self, kind, error, traceback):
         return self._opened.__aexit__(kind, error, traceback)
 

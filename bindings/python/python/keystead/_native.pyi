@@ -18,10 +18,10 @@ class Call:
         """Starts the call, which nothing can cancel then. Returns a call that waits for its result."""
 
 @final
-class Rescued:
-    """A method with a rescue; see `_rescue.py`."""
+class CleanupOnError:
+    """A method with a cleanup; see `_cleanup.py`."""
 
-    def __new__(cls, method: Any, rescue: Any, with_list: bool) -> Self: ...
+    def __new__(cls, method: Any, cleanup: Any, with_list: bool) -> Self: ...
     def __call__(self, *args: Any, **kwargs: Any) -> Any: ...
 
 @final

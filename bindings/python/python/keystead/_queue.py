@@ -6,16 +6,16 @@ import functools
 import sys
 from typing import Any
 
-from . import _taking
-from ._claims import Demand
-from ._guard import AsyncGuard, Guard, Taking
+from . import _signal_safe
+from ._deadlock import Demand
+from ._guard import AsyncGuard, Guard, GuardFactory
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._pickling import PickledAsCall
 from ._session import Session, native_session
 from ._values import Data, Length
 
 
-class ClaimedItemVerbs:
+class ClaimedItemMethods:
     """An item that this consumer has claimed. It stays in the queue, hidden from other consumers, until `ack`.
 
     It is also a guard, with all methods of `Guard`. The item returns to its place in the queue if the claim is lost,
@@ -35,16 +35,16 @@ class ClaimedItemVerbs:
         return self._finish(self._native.ack())
 
 
-class ClaimedItem(ClaimedItemVerbs, Guard):
-    __doc__ = ClaimedItemVerbs.__doc__
+class ClaimedItem(ClaimedItemMethods, Guard):
+    __doc__ = ClaimedItemMethods.__doc__
 
 
-class AsyncClaimedItem(ClaimedItemVerbs, AsyncGuard):
-    __doc__ = ClaimedItemVerbs.__doc__
+class AsyncClaimedItem(ClaimedItemMethods, AsyncGuard):
+    __doc__ = ClaimedItemMethods.__doc__
     _Blocking = ClaimedItem
 
 
-class QueueVerbs(Taking, PickledAsCall):
+class QueueMethods(GuardFactory, PickledAsCall):
     """A queue by name. Items leave it in the order of their arrival, and each goes to one consumer at a time."""
 
     def __init__(self, native: Any, key_space: Any) -> None:
@@ -79,14 +79,14 @@ class QueueVerbs(Taking, PickledAsCall):
         Raises `DeadlineExceeded` if no item was available for `timeout` seconds; 0 does not wait. Raises `Unavailable`
         if the cluster did not respond.
         """
-        return self._run(self._native.dequeue(timeout), _taking.first)
+        return self._run(self._native.dequeue(timeout), _signal_safe.first)
 
 
-class Queue(QueueVerbs, Blocking):
-    __doc__ = QueueVerbs.__doc__
+class Queue(QueueMethods, Blocking):
+    __doc__ = QueueMethods.__doc__
     _Guard = ClaimedItem
 
 
-class AsyncQueue(QueueVerbs, OnLoop):
-    __doc__ = QueueVerbs.__doc__
+class AsyncQueue(QueueMethods, OnLoop):
+    __doc__ = QueueMethods.__doc__
     _Guard = AsyncClaimedItem

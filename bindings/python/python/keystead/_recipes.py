@@ -6,14 +6,14 @@ import operator
 import sys
 from typing import Any
 
-from ._claims import Demand
-from ._guard import AsyncGuard, Guard, Taking
+from ._deadlock import Demand
+from ._guard import AsyncGuard, Guard, GuardFactory
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._pickling import PickledAsCall
 from ._values import Length
 
 
-class RwLockVerbs(Taking, PickledAsCall):
+class RwLockMethods(GuardFactory, PickledAsCall):
     """A reader-writer lock by name: many readers or one writer, in the order of the requests."""
 
     def __init__(self, native: Any, key_space: Any) -> None:
@@ -47,7 +47,7 @@ class RwLockVerbs(Taking, PickledAsCall):
         return self._take_if_free(self._native.try_write(), self._writing)
 
 
-class SemaphoreVerbs(Taking, PickledAsCall):
+class SemaphoreMethods(GuardFactory, PickledAsCall):
     """A semaphore by name. If clients disagree on the number of permits, the smallest number in use applies."""
 
     def __init__(self, native: Any, key_space: Any, permits: int) -> None:
@@ -68,7 +68,7 @@ class SemaphoreVerbs(Taking, PickledAsCall):
         return self._take_if_free(self._native.try_acquire(), self._demand)
 
 
-class BarrierVerbs(PickledAsCall):
+class BarrierMethods(PickledAsCall):
     """A barrier by name. While it is closed, `wait` blocks in every client."""
 
     def __init__(self, native: Any) -> None:
@@ -96,29 +96,29 @@ class BarrierVerbs(PickledAsCall):
         return self._run(self._native.wait(timeout))
 
 
-class RwLock(RwLockVerbs, Blocking):
-    __doc__ = RwLockVerbs.__doc__
+class RwLock(RwLockMethods, Blocking):
+    __doc__ = RwLockMethods.__doc__
     _Guard = Guard
 
 
-class AsyncRwLock(RwLockVerbs, OnLoop):
-    __doc__ = RwLockVerbs.__doc__
+class AsyncRwLock(RwLockMethods, OnLoop):
+    __doc__ = RwLockMethods.__doc__
     _Guard = AsyncGuard
 
 
-class Semaphore(SemaphoreVerbs, Blocking):
-    __doc__ = SemaphoreVerbs.__doc__
+class Semaphore(SemaphoreMethods, Blocking):
+    __doc__ = SemaphoreMethods.__doc__
     _Guard = Guard
 
 
-class AsyncSemaphore(SemaphoreVerbs, OnLoop):
-    __doc__ = SemaphoreVerbs.__doc__
+class AsyncSemaphore(SemaphoreMethods, OnLoop):
+    __doc__ = SemaphoreMethods.__doc__
     _Guard = AsyncGuard
 
 
-class Barrier(BarrierVerbs, Blocking):
-    __doc__ = BarrierVerbs.__doc__
+class Barrier(BarrierMethods, Blocking):
+    __doc__ = BarrierMethods.__doc__
 
 
-class AsyncBarrier(BarrierVerbs, OnLoop):
-    __doc__ = BarrierVerbs.__doc__
+class AsyncBarrier(BarrierMethods, OnLoop):
+    __doc__ = BarrierMethods.__doc__

@@ -12,11 +12,11 @@ from typing import Any, Literal, Self
 
 from ._blocks import Site
 from ._check import CheckTask, start_thread
+from ._cleanup import cleanup_on_error, release_in_background
+from ._drop_warning import WarnsOnDrop
 from ._errors import KeysteadError
-from ._kept import Kept
 from ._modes import Blocking, OnLoop, Opening, Returns
-from ._reopened import Reopened
-from ._rescue import let_go, rescued
+from ._reopen_after_fork import ReopenedAfterFork
 from ._values import CheckFailure, Endpoint, Length, RegistrationState, check_failure, endpoint, endpoints
 
 
@@ -39,7 +39,7 @@ def metadata_text(metadata: Any) -> str:
         raise ValueError(f"the metadata cannot be written as JSON: {error}") from None
 
 
-class RegistrationVerbs(Kept):
+class RegistrationMethods(WarnsOnDrop):
     """A registered address. If its session is lost, the client registers the address again. While its check fails, the
     address is out of the registry.
 
@@ -87,7 +87,7 @@ class RegistrationVerbs(Kept):
         """
         return self._end(self._native.drain(wait))
 
-    def _let_go(self):
+    def _release_in_background(self):
         self._withdrawn = True
         self._native.withdraw().detach()
 
@@ -107,8 +107,8 @@ class RegistrationVerbs(Kept):
         return f"the registration {self.key!r} is withdrawn"
 
 
-class Registration(RegistrationVerbs, Blocking):
-    __doc__ = RegistrationVerbs.__doc__
+class Registration(RegistrationMethods, Blocking):
+    __doc__ = RegistrationMethods.__doc__
 
     @classmethod
     def _open_checked(cls, call: Any, wrap: Any, runner: Any, function: Callable[[], object]) -> Any:
@@ -118,7 +118,7 @@ class Registration(RegistrationVerbs, Blocking):
     def __enter__(self) -> Self:
         return self
 
-    @rescued(let_go)
+    @cleanup_on_error(release_in_background)
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
@@ -126,8 +126,8 @@ class Registration(RegistrationVerbs, Blocking):
             self.withdraw()
 
 
-class AsyncRegistration(RegistrationVerbs, OnLoop):
-    __doc__ = RegistrationVerbs.__doc__
+class AsyncRegistration(RegistrationMethods, OnLoop):
+    __doc__ = RegistrationMethods.__doc__
 
     @classmethod
     def _open_checked(cls, call: Any, wrap: Any, runner: Any, function: Callable[[], object]) -> Any:
@@ -153,7 +153,7 @@ class AsyncRegistration(RegistrationVerbs, OnLoop):
             await self.withdraw()
 
 
-class ResolverVerbs(Reopened):
+class ResolverMethods(ReopenedAfterFork):
     """The healthy addresses of a service, kept up to date in memory.
 
     As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
@@ -212,8 +212,8 @@ class ResolverVerbs(Reopened):
         return f"<{type(self).__name__} {found}>"
 
 
-class Resolver(ResolverVerbs, Blocking):
-    __doc__ = ResolverVerbs.__doc__
+class Resolver(ResolverMethods, Blocking):
+    __doc__ = ResolverMethods.__doc__
 
     def __enter__(self) -> Self:
         return self
@@ -224,8 +224,8 @@ class Resolver(ResolverVerbs, Blocking):
         self.close()
 
 
-class AsyncResolver(ResolverVerbs, OnLoop):
-    __doc__ = ResolverVerbs.__doc__
+class AsyncResolver(ResolverMethods, OnLoop):
+    __doc__ = ResolverMethods.__doc__
 
     async def __aenter__(self) -> Self:
         return self

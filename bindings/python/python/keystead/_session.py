@@ -7,16 +7,16 @@ from types import TracebackType
 from typing import Any, Self
 
 from . import _background
+from ._cancel_on_loss import CancelledOnLoss
+from ._cleanup import cleanup_on_error, release_in_background
+from ._drop_warning import WarnsOnDrop
 from ._errors import SessionLost
-from ._held import CancelledOnLoss
-from ._kept import Kept
 from ._modes import Blocking, OnLoop, Returns, wait
 from ._native import Header, PutResult
-from ._rescue import let_go, rescued
 from ._values import Data, Length, State, TimeToLive
 
 
-class SessionVerbs(Kept):
+class SessionMethods(WarnsOnDrop):
     """A lease that the client keeps alive. The keys attached to it are deleted when the session closes or this
     process dies.
 
@@ -78,7 +78,7 @@ class SessionVerbs(Kept):
             return None
         return f"the session with lease {self.lease:x} is closed and its keys are deleted"
 
-    def _let_go(self):
+    def _release_in_background(self):
         if self._loss() is None:
             self._closed = True
             self._native.close().detach()
@@ -96,8 +96,8 @@ def _lost(loss):
     return SessionLost(f"the session was lost: {loss}")
 
 
-class Session(SessionVerbs, Blocking):
-    __doc__ = SessionVerbs.__doc__
+class Session(SessionMethods, Blocking):
+    __doc__ = SessionMethods.__doc__
 
     def on_lost(self, callback: Callable[[str], object]) -> None:
         """Calls `callback` with the cause when the session is lost or closed, on a thread of its own."""
@@ -108,7 +108,7 @@ class Session(SessionVerbs, Blocking):
     def __enter__(self) -> Self:
         return self
 
-    @rescued(let_go)
+    @cleanup_on_error(release_in_background)
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
@@ -119,8 +119,8 @@ class Session(SessionVerbs, Blocking):
         self.close()
 
 
-class AsyncSession(SessionVerbs, OnLoop):
-    __doc__ = SessionVerbs.__doc__
+class AsyncSession(SessionMethods, OnLoop):
+    __doc__ = SessionMethods.__doc__
 
     def __init__(self, native: Any, place: Any) -> None:
         super().__init__(native, place)
@@ -141,7 +141,7 @@ class AsyncSession(SessionVerbs, OnLoop):
         await self.close()
 
 
-class LeaseVerbs:
+class LeaseMethods:
     """A lease that the client does not renew by itself. It expires after its TTL, counted from the last
     `keep_alive`.
     """
@@ -172,18 +172,18 @@ class LeaseVerbs:
         return f"<{type(self).__name__} {self.lease:x} of {self.ttl:g} s>"
 
 
-class Lease(LeaseVerbs, Blocking):
-    __doc__ = LeaseVerbs.__doc__
+class Lease(LeaseMethods, Blocking):
+    __doc__ = LeaseMethods.__doc__
 
 
-class AsyncLease(LeaseVerbs, OnLoop):
-    __doc__ = LeaseVerbs.__doc__
+class AsyncLease(LeaseMethods, OnLoop):
+    __doc__ = LeaseMethods.__doc__
 
 
 def native_session(session: object) -> Any:
     """The native half of the `session` argument of a lock or a claim."""
     if session is None:
         return None
-    if not isinstance(session, SessionVerbs):
+    if not isinstance(session, SessionMethods):
         raise TypeError(f"expected a session from Client.session(), not {type(session).__name__}")
     return session._share()

@@ -8,7 +8,7 @@ from ._modes import Blocking, OnLoop, Returns
 from ._values import Data, HasLease
 
 
-class StmVerbs:
+class StmMethods:
     """The reads and writes of a function that runs with `Client.stm`. Reads see earlier writes of the same run. The
     writes are committed when the function returns; after that this object cannot be used.
     """
@@ -42,9 +42,9 @@ class StmVerbs:
         self._native.delete(key)
 
 
-class Stm(StmVerbs, Blocking):
-    __doc__ = StmVerbs.__doc__
+class Stm(StmMethods, Blocking):
+    __doc__ = StmMethods.__doc__
 
 
-class AsyncStm(StmVerbs, OnLoop):
-    __doc__ = StmVerbs.__doc__
+class AsyncStm(StmMethods, OnLoop):
+    __doc__ = StmMethods.__doc__

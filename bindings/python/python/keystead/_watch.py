@@ -8,14 +8,14 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from types import TracebackType
 from typing import Any, Self
 
-from . import _background, _log, _native, _taking
+from . import _background, _log, _native, _signal_safe
 from ._errors import Closed, Compacted, Forked, KeysteadError
 from ._modes import Blocking, OnLoop, awaited
 from ._native import Event, KeyValue, Reset
 from ._values import Lag, Length, Notice
 
 
-class WatchVerbs:
+class WatchMethods:
     """A running watch. It reconnects by itself after failures.
 
     Iterating returns notices: `Events` (the changes of one revision), `Progress`, `Disconnected`, `Resumed`, `Reset`
@@ -63,7 +63,7 @@ class WatchVerbs:
 
     def _unread_change(self) -> Event | None:
         try:
-            change = _taking.result(self._unread.popleft)
+            change = _signal_safe.result(self._unread.popleft)
         except IndexError:
             return None
         if change.__class__ is Reset:
@@ -74,8 +74,8 @@ class WatchVerbs:
         return change
 
 
-class Watch(WatchVerbs, Blocking):
-    __doc__ = WatchVerbs.__doc__
+class Watch(WatchMethods, Blocking):
+    __doc__ = WatchMethods.__doc__
 
     def next(self, timeout: Length | None = None) -> Notice | None:
         """Waits for the next notice. Returns None when the watch has ended. Interrupting it loses no notice.
@@ -83,13 +83,13 @@ class Watch(WatchVerbs, Blocking):
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
         seconds.
         """
-        if (notice := _taking.result(self._native.prefetched)) is not None:
+        if (notice := _signal_safe.result(self._native.prefetched)) is not None:
             return notice
-        return self._run(self._native.next_batch(1000, timeout), _taking.first)
+        return self._run(self._native.next_batch(1000, timeout), _signal_safe.first)
 
     def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return self._run(self._native.next_batch(most, timeout), _taking.batch)
+        return self._run(self._native.next_batch(most, timeout), _signal_safe.batch)
 
     def events(self) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
@@ -143,8 +143,8 @@ class Watch(WatchVerbs, Blocking):
         self.cancel()
 
 
-class AsyncWatch(WatchVerbs, OnLoop):
-    __doc__ = WatchVerbs.__doc__
+class AsyncWatch(WatchMethods, OnLoop):
+    __doc__ = WatchMethods.__doc__
 
     @awaited
     async def next(self, timeout: Length | None = None) -> Notice | None:
@@ -153,14 +153,14 @@ class AsyncWatch(WatchVerbs, OnLoop):
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
         seconds.
         """
-        if (notice := _taking.result(self._native.prefetched)) is not None:
+        if (notice := _signal_safe.result(self._native.prefetched)) is not None:
             return notice
-        return await self._run(self._native.next_batch(1000, timeout), _taking.first)
+        return await self._run(self._native.next_batch(1000, timeout), _signal_safe.first)
 
     @awaited
     async def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return await self._run(self._native.next_batch(most, timeout), _taking.batch)
+        return await self._run(self._native.next_batch(most, timeout), _signal_safe.batch)
 
     async def events(self) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
@@ -215,7 +215,7 @@ class AsyncWatch(WatchVerbs, OnLoop):
         self.cancel()
 
 
-_first_page = _taking.first_as(iter)
+_first_page = _signal_safe.first_as(iter)
 
 
 class Scan(Blocking):
@@ -229,7 +229,7 @@ class Scan(Blocking):
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
         if rest := [*self._page]:
             yield rest
-        while (page := self._run(self._native.next_batch(), _taking.first)) is not None:
+        while (page := self._run(self._native.next_batch(), _signal_safe.first)) is not None:
             yield page
 
     def __iter__(self) -> Self:
@@ -255,7 +255,7 @@ class AsyncScan(OnLoop):
         """Iterates over the remaining keys in pages, each a list of `KeyValue`."""
         if rest := [*self._page]:
             yield rest
-        while (page := await self._run(self._native.next_batch(), _taking.first)) is not None:
+        while (page := await self._run(self._native.next_batch(), _signal_safe.first)) is not None:
             yield page
 
     def __aiter__(self) -> Self:

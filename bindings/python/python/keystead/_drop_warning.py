@@ -7,7 +7,7 @@ from ._blocks import Place
 from ._errors import DroppedWarning
 
 
-class Kept:
+class WarnsOnDrop:
     """Something that lasts only while the application keeps a reference to it."""
 
     # Where it was acquired. None once dropping it is no mistake.
@@ -17,7 +17,7 @@ class Kept:
         """What dropping it does. None if it has ended already."""
         raise NotImplementedError
 
-    def _let_go(self) -> object:
+    def _release_in_background(self) -> object:
         """Releases it in the background. May be called again."""
         raise NotImplementedError
 

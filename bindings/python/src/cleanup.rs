@@ -10,25 +10,25 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyList, PyTuple, PyType};
 use pyo3::{ffi, intern};
 
-/// How often a rescue is begun. Each further signal may interrupt it; the limit ends a rescue that fails by itself.
+/// How often a cleanup is begun. Each further signal may interrupt it; the limit ends a cleanup that fails by itself.
 const ATTEMPTS: usize = 100;
 
-/// A method with a rescue. If the method raises an exception, the rescue is called with the same arguments until it returns.
+/// A method with a cleanup. If the method raises an exception, the cleanup is called with the same arguments until it returns.
 #[pyclass(frozen, dict, module = "keystead._native")]
-pub(crate) struct Rescued {
+pub(crate) struct CleanupOnError {
     method: Py<PyAny>,
-    rescue: Py<PyAny>,
+    cleanup: Py<PyAny>,
     /// Both get a new list after `self`, in which they note what they have done.
     with_list: bool,
 }
 
 #[pymethods]
-impl Rescued {
+impl CleanupOnError {
     #[new]
-    fn new(method: Py<PyAny>, rescue: Py<PyAny>, with_list: bool) -> Rescued {
-        Rescued {
+    fn new(method: Py<PyAny>, cleanup: Py<PyAny>, with_list: bool) -> CleanupOnError {
+        CleanupOnError {
             method,
-            rescue,
+            cleanup,
             with_list,
         }
     }
@@ -62,7 +62,7 @@ impl Rescued {
         let mut result = call(self.method.bind(py), &arguments);
         if result.is_err() {
             for _ in 0..ATTEMPTS {
-                match call(self.rescue.bind(py), &arguments) {
+                match call(self.cleanup.bind(py), &arguments) {
                     Ok(_) => break,
                     Err(later) => result = Err(later),
                 }

@@ -6,7 +6,7 @@ from typing import Any
 from ._blocks import Block, Blocks, Site, runner
 
 
-class Holds(Blocks[Any]):
+class HeldGuards(Blocks[Any]):
     """A block may end on any thread, and any thread may release what `acquire` took. But a caller must not free a lock
     under code that still relies on it.
     """

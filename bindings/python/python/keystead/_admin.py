@@ -22,7 +22,7 @@ def _each(kind):
     return lambda found: [kind._make(each) for each in found]
 
 
-class MaintenanceVerbs:
+class MaintenanceMethods:
     """Maintenance of the member that the client is connected to. `Client.at` selects a certain member."""
 
     def __init__(self, client: Any) -> None:
@@ -65,7 +65,7 @@ class MaintenanceVerbs:
         return self._run(self._client.save_snapshot(path), SavedSnapshot._make)
 
 
-class ClusterVerbs:
+class ClusterMethods:
     """Cluster membership."""
 
     def __init__(self, client: Any) -> None:
@@ -96,7 +96,7 @@ class ClusterVerbs:
         return self._run(self._client.promote_member(id), _each(Member))
 
 
-class AuthVerbs:
+class AuthMethods:
     """Users, roles and permissions."""
 
     def __init__(self, client: Any) -> None:
@@ -188,25 +188,25 @@ class AuthVerbs:
         return self._run(self._client.revoke_permission(role, key, end, prefix, from_key))
 
 
-class Maintenance(MaintenanceVerbs, Blocking):
-    __doc__ = MaintenanceVerbs.__doc__
+class Maintenance(MaintenanceMethods, Blocking):
+    __doc__ = MaintenanceMethods.__doc__
 
 
-class AsyncMaintenance(MaintenanceVerbs, OnLoop):
-    __doc__ = MaintenanceVerbs.__doc__
+class AsyncMaintenance(MaintenanceMethods, OnLoop):
+    __doc__ = MaintenanceMethods.__doc__
 
 
-class Cluster(ClusterVerbs, Blocking):
-    __doc__ = ClusterVerbs.__doc__
+class Cluster(ClusterMethods, Blocking):
+    __doc__ = ClusterMethods.__doc__
 
 
-class AsyncCluster(ClusterVerbs, OnLoop):
-    __doc__ = ClusterVerbs.__doc__
+class AsyncCluster(ClusterMethods, OnLoop):
+    __doc__ = ClusterMethods.__doc__
 
 
-class Auth(AuthVerbs, Blocking):
-    __doc__ = AuthVerbs.__doc__
+class Auth(AuthMethods, Blocking):
+    __doc__ = AuthMethods.__doc__
 
 
-class AsyncAuth(AuthVerbs, OnLoop):
-    __doc__ = AuthVerbs.__doc__
+class AsyncAuth(AuthMethods, OnLoop):
+    __doc__ = AuthMethods.__doc__

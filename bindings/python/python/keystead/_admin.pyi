@@ -1,4 +1,4 @@
-# bindings/generate writes this file from the annotations in _operate.py.
+# bindings/generate writes this file from the annotations in _admin.py.
 
 import os
 from collections.abc import Coroutine, Iterable

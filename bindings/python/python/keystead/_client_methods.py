@@ -7,17 +7,17 @@ from collections.abc import Callable, Iterable
 from typing import Any, Literal, Self
 
 from . import _log, _native
+from ._admin import Auth, Cluster, Maintenance
 from ._blocks import Site
 from ._cache import Cache
 from ._check import Check, native_options
 from ._election import Election
 from ._guard import Guard
 from ._job import ClientJobs
-from ._kv import KvVerbs
+from ._kv import KvMethods
 from ._lock import Lock
 from ._modes import Opens, Returns
 from ._native import Header
-from ._operate import Auth, Cluster, Maintenance
 from ._pickling import Origin, PickledAsOrigin, pickled_as_call
 from ._queue import Queue
 from ._recipes import Barrier, RwLock, Semaphore
@@ -27,7 +27,7 @@ from ._values import Data, HasLease, Length, LockQueue, Service, locks, services
 from ._watch import Watch
 
 
-class ClientVerbs(KvVerbs, ClientJobs, PickledAsOrigin):
+class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
     """A client of one Keystead or etcd cluster.
 
     Keys, values and names are `bytes`, or `str`, which is encoded as UTF-8; results are always `bytes`. Durations are

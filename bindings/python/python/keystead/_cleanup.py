@@ -12,15 +12,15 @@ from typing import Any
 from . import _native
 
 
-def rescued(rescue: Callable[..., object], *, taken: bool = False) -> Callable[[Callable[..., Any]], Any]:
-    """Decorates a method. If it raises an exception at any point, `rescue` is called with the same arguments. `rescue`
-    must not wait, and is called again if it is interrupted.
+def cleanup_on_error(cleanup: Callable[..., object], *, taken: bool = False) -> Callable[[Callable[..., Any]], Any]:
+    """Decorates a method. If it raises an exception at any point, `cleanup` is called with the same arguments.
+    `cleanup` must not wait, and is called again if it is interrupted.
 
     With `taken`, both get a new list after `self`, for the block that this call ends.
     """
 
     def decorate(method: Callable[..., Any]) -> Any:
-        native: Any = functools.update_wrapper(_native.Rescued(method, rescue, taken), method)
+        native: Any = functools.update_wrapper(_native.CleanupOnError(method, cleanup, taken), method)
         signature = inspect.signature(method)
         native.__signature__ = signature.replace(
             parameters=[each for each in signature.parameters.values() if each.name != "taken"]
@@ -30,6 +30,6 @@ def rescued(rescue: Callable[..., object], *, taken: bool = False) -> Callable[[
     return decorate
 
 
-def let_go(kept: Any, *_: object) -> None:
-    """The rescue of a guard, a session or a registration."""
-    kept._let_go()
+def release_in_background(resource: Any, *_: object) -> None:
+    """The cleanup of a guard, a session or a registration."""
+    resource._release_in_background()

@@ -9,7 +9,7 @@ from ._modes import wait
 from ._native import Call, forks
 
 
-class Reopened:
+class ReopenedAfterFork:
     """A copy of keys in memory. A forked child loads a copy of its own when it first uses this object."""
 
     def __init__(self, native: Any, opening: Callable[[], Call]) -> None:
