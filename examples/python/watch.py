@@ -17,7 +17,7 @@ async def main() -> None:
 
         # If history is compacted while the watch is disconnected, it reports the differences. For that it remembers up
         # to 1000 keys.
-        async with client.watch(prefix="", state_first=True, on_gap="diff", most_keys=1000) as watch:
+        async with client.watch(prefix="", state_first=True, on_gap="diff", max_keys=1000) as watch:
             async for notice in watch:
                 if isinstance(notice, Reset):
                     for kv in notice.kvs:

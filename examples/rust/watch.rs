@@ -18,7 +18,7 @@ async fn main() -> Result<()> {
     let watcher = client
         .watch(Watch {
             state_first: true,
-            on_gap: OnGap::Diff { most_keys: 1000 },
+            on_gap: OnGap::diff(1000),
             ..Watch::new(KeyRange::all())
         })
         .await?;

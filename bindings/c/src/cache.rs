@@ -28,15 +28,8 @@ pub unsafe extern "C" fn ks_cache_open(
 ) -> *mut ks_call {
     // SAFETY: the program passes valid bytes, as the header says.
     prepare(|| unsafe {
-        let options = CacheOptions::new(keys.read()?);
-        let most_bytes = match max_bytes {
-            0 => options.most_bytes,
-            bytes => bytes,
-        };
-        Ok(handles::get(client)?.cache(CacheOptions {
-            most_bytes,
-            ..options
-        }))
+        let options = CacheOptions::new(keys.read()?).with_max_bytes(max_bytes);
+        Ok(handles::get(client)?.cache(options))
     })
 }
 

@@ -67,12 +67,10 @@ const MAX_KEYS: u32 = 1_000_000;
 fn watch(keys: facade::KeyRange, given: &ks_watch_options) -> Result<Watch> {
     let on_gap = match ks_on_gap::read(given.on_gap)? {
         ks_on_gap::Reset => OnGap::Reset,
-        ks_on_gap::Diff => OnGap::Diff {
-            most_keys: match given.max_keys {
-                0 => MAX_KEYS,
-                max => max,
-            },
-        },
+        ks_on_gap::Diff => OnGap::diff(match given.max_keys {
+            0 => MAX_KEYS,
+            max => max,
+        }),
         ks_on_gap::Fail => OnGap::Fail,
     };
     let watch = Watch::new(keys);

@@ -38,13 +38,11 @@ fn watch(args: &mut Arguments<'_>) -> Result<Watch> {
 }
 
 fn on_gap(args: &mut Arguments<'_>) -> Result<OnGap> {
-    let (name, most_keys) = (args.str()?, args.natural()?);
+    let (name, max_keys) = (args.str()?, args.natural()?);
     Ok(match name {
         "reset" => OnGap::Reset,
         "fail" => OnGap::Fail,
-        "diff" => OnGap::Diff {
-            most_keys: u32::try_from(most_keys).unwrap_or(u32::MAX),
-        },
+        "diff" => OnGap::diff(u32::try_from(max_keys).unwrap_or(u32::MAX)),
         other => {
             return Err(Error::invalid(format!(
                 "{other:?} is not a value of on_gap"

@@ -24,12 +24,10 @@ impl Client {
         end: Option<Data>,
         prefix: Option<Data>,
         from_key: Option<Data>,
-        most_bytes: &Bound<'_, PyAny>,
+        max_bytes: &Bound<'_, PyAny>,
     ) -> PyResult<Call> {
-        let options = CacheOptions {
-            keys: keys(key, end, prefix, from_key)?,
-            most_bytes: count(most_bytes)?,
-        };
+        let keys = keys(key, end, prefix, from_key)?;
+        let options = CacheOptions::new(keys).with_max_bytes(count(max_bytes)?);
         Ok(self.0.cache(options).into())
     }
 }

@@ -29,14 +29,12 @@ impl Client {
         progress: bool,
         buffer_bytes: &Bound<'_, PyAny>,
         on_gap: &str,
-        most_keys: Natural,
+        max_keys: Natural,
     ) -> PyResult<Call> {
         let on_gap = match on_gap {
             "reset" => OnGap::Reset,
             "fail" => OnGap::Fail,
-            "diff" => OnGap::Diff {
-                most_keys: u32::try_from(most_keys.0).unwrap_or(u32::MAX),
-            },
+            "diff" => OnGap::diff(u32::try_from(max_keys.0).unwrap_or(u32::MAX)),
             other => {
                 let text = format!("on_gap must be 'reset', 'diff' or 'fail', not {other:?}");
                 return Err(PyValueError::new_err(text));

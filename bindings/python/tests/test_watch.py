@@ -24,6 +24,19 @@ def test_a_watch_tells_every_change_in_order(face, client):
         assert face.do(watch.next()) is None and face.all(watch) == []
 
 
+@pytest.mark.parametrize(
+    ("size", "keys", "events"), [("max_bytes", "max_keys", "max_events"), ("most_bytes", "most_keys", "most")]
+)
+def test_a_limit_applies_under_its_name_and_its_alias(other, size, keys, events):
+    other.put("k", "v")
+    with pytest.raises(keystead.TooLarge):
+        other.cache("k", **{size: 1})
+    with pytest.raises(ValueError):
+        other.watch("k", state_first=True, on_gap="diff", **{keys: -1})
+    with other.watch("k", state_first=True) as watch, pytest.raises(ValueError):
+        watch.next_batch(**{events: 0})
+
+
 def test_the_changes_of_a_transaction_arrive_in_one_notice(face, client):
     with face.entered(client.watch(prefix="")) as watch:
         face.do(client.txn(then=[keystead.Put(f"k{number}", "v") for number in range(5)]))

@@ -61,6 +61,12 @@ impl CacheOptions {
             most_bytes: 0,
         }
     }
+
+    /// Sets the size limit in bytes, which is the field [`most_bytes`](Self::most_bytes).
+    pub fn with_max_bytes(mut self, max_bytes: usize) -> CacheOptions {
+        self.most_bytes = max_bytes;
+        self
+    }
 }
 
 /// A set of keys in memory. At any moment they are the keys of one revision. The cache follows the store and reconnects
@@ -121,11 +127,11 @@ impl Client {
             progress: true,
             ..Watch::new(options.keys)
         };
-        let most_bytes = match options.most_bytes {
+        let max_bytes = match options.most_bytes {
             0 => DEFAULT_MAX_BYTES,
             bytes => bytes,
         };
-        let reflector = Reflector::new(self.watch_dedicated(watch).await?, most_bytes);
+        let reflector = Reflector::new(self.watch_dedicated(watch).await?, max_bytes);
         let cache = Cache(Arc::new(Inner {
             client: self.clone(),
             task: tokio::spawn(reflector.clone().run()).abort_handle(),

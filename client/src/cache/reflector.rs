@@ -14,7 +14,7 @@ use crate::watch::watcher::Watcher;
 pub(super) struct Reflector {
     watcher: Watcher,
     contents: Contents,
-    most_bytes: usize,
+    max_bytes: usize,
 }
 
 /// Pages of a state, or events of a revision, that are not complete yet.
@@ -27,11 +27,11 @@ struct Incomplete {
 
 impl Reflector {
     /// Starts with no keys. `watcher` must begin with the state.
-    pub(super) fn new(watcher: Watcher, most_bytes: usize) -> Arc<Reflector> {
+    pub(super) fn new(watcher: Watcher, max_bytes: usize) -> Arc<Reflector> {
         Arc::new(Reflector {
             watcher,
             contents: Contents::default(),
-            most_bytes,
+            max_bytes,
         })
     }
 
@@ -130,12 +130,12 @@ impl Reflector {
     }
 
     fn check_size(&self, bytes: usize) -> Result<()> {
-        if bytes <= self.most_bytes {
+        if bytes <= self.max_bytes {
             return Ok(());
         }
         let message = format!(
             "the keys exceed the cache's limit of {} bytes",
-            self.most_bytes
+            self.max_bytes
         );
         Err(Error::local(
             Kind::TooLarge,

@@ -40,7 +40,7 @@ const MAX_KEY_BYTES: usize = 1 << 20;
 /// # use keystead_client::{KeyRange, OnGap, Watch};
 /// let state_and_changes = Watch {
 ///     state_first: true,
-///     on_gap: OnGap::Diff { most_keys: 100_000 },
+///     on_gap: OnGap::diff(100_000),
 ///     ..Watch::new(KeyRange::prefix("config/"))
 /// };
 /// ```
@@ -79,11 +79,20 @@ pub enum OnGap {
     /// Remember the reported keys and report only the differences: see [`Notice::Diff`](crate::Notice::Diff). Requires
     /// `state_first`.
     Diff {
-        /// The most keys to remember. With more keys the watch behaves as with `Reset`.
+        /// The maximum number of keys to remember. With more keys the watch behaves as with `Reset`.
         most_keys: u32,
     },
     /// End with an error of kind `Compacted`, or `FutureRevision` after a restore.
     Fail,
+}
+
+impl OnGap {
+    /// [`OnGap::Diff`] that remembers up to `max_keys` keys.
+    pub const fn diff(max_keys: u32) -> OnGap {
+        OnGap::Diff {
+            most_keys: max_keys,
+        }
+    }
 }
 
 impl Watch {

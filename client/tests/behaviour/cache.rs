@@ -370,10 +370,8 @@ async fn a_slow_subscriber_gets_the_current_keys_again_instead_of_a_growing_queu
 async fn a_cache_that_exceeds_its_size_limit_ends_with_an_error() {
     let mut server = WatchServer::start().await;
     server.set(|store| store.kvs = vec![kv("a", 4)]);
-    let options = CacheOptions {
-        most_bytes: 600,
-        ..CacheOptions::new(KeyRange::all())
-    };
+    let options = CacheOptions::new(KeyRange::all()).with_max_bytes(600);
+    assert_eq!(options.most_bytes, 600);
     let (cache, stream) = begin_with(&mut server, options.clone()).await;
     let subscription = cache.subscribe();
     assert_eq!(next_notice(&subscription).await, "10: 1 keys");

@@ -424,7 +424,7 @@ async fn a_watch_with_on_gap_diff_reports_only_the_differences() {
     server.set(|store| store.kvs = vec![kv("a", 2), kv("b", 3), kv("c", 4)]);
     let watch = Watch {
         state_first: true,
-        on_gap: OnGap::Diff { most_keys: 4 },
+        on_gap: OnGap::diff(4),
         ..all()
     };
     let client = default_client(&server);

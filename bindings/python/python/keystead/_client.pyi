@@ -118,7 +118,8 @@ class Client:
         progress: bool = False,
         buffer_bytes: int = 0,
         on_gap: Literal["reset", "diff", "fail"] = "reset",
-        most_keys: int = 100000,
+        max_keys: int = 100000,
+        most_keys: int | None = None,
     ) -> Watch: ...
     def session(self, ttl: Length = 10) -> Session: ...
     def lease(self, ttl: Length) -> Lease: ...
@@ -163,7 +164,8 @@ class Client:
         end: Data | None = None,
         prefix: Data | None = None,
         from_key: Data | None = None,
-        most_bytes: int = 0,
+        max_bytes: int = 0,
+        most_bytes: int | None = None,
     ) -> Cache: ...
     @property
     def maintenance(self) -> Maintenance: ...
@@ -311,7 +313,8 @@ class AsyncClient:
         progress: bool = False,
         buffer_bytes: int = 0,
         on_gap: Literal["reset", "diff", "fail"] = "reset",
-        most_keys: int = 100000,
+        max_keys: int = 100000,
+        most_keys: int | None = None,
     ) -> Opening[AsyncWatch]: ...
     def session(self, ttl: Length = 10) -> Opening[AsyncSession]: ...
     def lease(self, ttl: Length) -> Coroutine[Any, Any, AsyncLease]: ...
@@ -365,7 +368,8 @@ class AsyncClient:
         end: Data | None = None,
         prefix: Data | None = None,
         from_key: Data | None = None,
-        most_bytes: int = 0,
+        max_bytes: int = 0,
+        most_bytes: int | None = None,
     ) -> Opening[AsyncCache]: ...
     @property
     def maintenance(self) -> AsyncMaintenance: ...

@@ -68,7 +68,8 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         progress: bool = False,
         buffer_bytes: int = 0,
         on_gap: Literal["reset", "diff", "fail"] = "reset",
-        most_keys: int = 100_000,
+        max_keys: int = 100_000,
+        most_keys: int | None = None,
     ) -> Opens[Watch]:
         """Watches keys, from now on or from `start_revision`. Every write that starts after this call has returned
         is reported.
@@ -76,8 +77,8 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         `state_first=True` reports the existing keys first. `buffer_bytes` (4 MiB by default) limits the memory for
         unread notices; a slow reader loses nothing and does not slow down others. `on_gap` selects what happens when
         history is missing because it was compacted or the cluster was restored: "reset" reports all keys again; "diff"
-        reports only the differences, which needs `state_first=True` and remembers up to `most_keys` keys; "fail" ends
-        the watch with `Compacted`.
+        reports only the differences, which needs `state_first=True` and remembers up to `max_keys` keys; "fail" ends
+        the watch with `Compacted`. `most_keys` is an alias that overrides `max_keys`.
 
         >>> with client.watch(prefix="config/") as watch:
         ...     client.put("config/color", "green")
@@ -106,7 +107,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
             progress,
             buffer_bytes,
             on_gap,
-            most_keys,
+            max_keys if most_keys is None else most_keys,
         )
         return self._open(call, self._Watch)
 
@@ -345,10 +346,11 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         end: Data | None = None,
         prefix: Data | None = None,
         from_key: Data | None = None,
-        most_bytes: int = 0,
+        max_bytes: int = 0,
+        most_bytes: int | None = None,
     ) -> Opens[Cache]:
-        """Keeps a copy of a key range in memory, in at most `most_bytes` (256 MiB by default). Returns a cache that
-        holds all keys already: a mapping and a context manager.
+        """Keeps a copy of a key range in memory, in at most `max_bytes` (256 MiB by default). Returns a cache that
+        holds all keys already: a mapping and a context manager. `most_bytes` is an alias that overrides `max_bytes`.
 
         >>> client.put("config/color", "green")
         >>> with client.cache(prefix="config/") as config:
@@ -362,7 +364,8 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
 
         Raises `TooLarge`.
         """
-        opening = functools.partial(self._native.cache, key, end, prefix, from_key, most_bytes)
+        max_bytes = max_bytes if most_bytes is None else most_bytes
+        opening = functools.partial(self._native.cache, key, end, prefix, from_key, max_bytes)
         return self._open(opening(), functools.partial(self._Cache, opening=opening))
 
     # The client itself.

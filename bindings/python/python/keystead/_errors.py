@@ -96,7 +96,7 @@ class TooManyRequests(KeysteadError):
 
 
 class TooLarge(KeysteadError):
-    """The request exceeds the server's size limit, or the cache its `most_bytes`."""
+    """The request exceeds the server's size limit, or the cache its `max_bytes`."""
 
 
 class InvalidArgument(KeysteadError, ValueError):

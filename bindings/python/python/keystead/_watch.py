@@ -87,9 +87,13 @@ class Watch(WatchMethods, Blocking):
             return notice
         return self._run(self._native.next_batch(1000, timeout), _signal_safe.first)
 
-    def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
-        """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return self._run(self._native.next_batch(most, timeout), _signal_safe.batch)
+    def next_batch(
+        self, max_events: int = 1000, timeout: Length | None = None, *, most: int | None = None
+    ) -> list[Notice] | None:
+        """Like `next`, but returns all notices that have arrived, up to `max_events` changes or slightly more: a list.
+        `most` is an alias that overrides `max_events`.
+        """
+        return self._run(self._native.next_batch(max_events if most is None else most, timeout), _signal_safe.batch)
 
     def events(self) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
@@ -158,9 +162,15 @@ class AsyncWatch(WatchMethods, OnLoop):
         return await self._run(self._native.next_batch(1000, timeout), _signal_safe.first)
 
     @awaited
-    async def next_batch(self, most: int = 1000, timeout: Length | None = None) -> list[Notice] | None:
-        """Like `next`, but returns all notices that have arrived, up to `most` changes or slightly more: a list."""
-        return await self._run(self._native.next_batch(most, timeout), _signal_safe.batch)
+    async def next_batch(
+        self, max_events: int = 1000, timeout: Length | None = None, *, most: int | None = None
+    ) -> list[Notice] | None:
+        """Like `next`, but returns all notices that have arrived, up to `max_events` changes or slightly more: a list.
+        `most` is an alias that overrides `max_events`.
+        """
+        return await self._run(
+            self._native.next_batch(max_events if most is None else most, timeout), _signal_safe.batch
+        )
 
     async def events(self) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing

@@ -57,12 +57,19 @@ public class WatchOptions internal constructor(private val keys: Keys) {
     /** What to do if the history is gone. */
     public var onGap: OnGap = OnGap.RESET
 
-    /** The most keys that [OnGap.DIFF] may remember. */
-    public var mostKeys: Long = 100_000
+    /** The maximum number of keys that [OnGap.DIFF] may remember. */
+    public var maxKeys: Long = 100_000
+
+    /** An alias of [maxKeys]. */
+    public var mostKeys: Long
+        get() = maxKeys
+        set(value) {
+            maxKeys = value
+        }
 
     internal fun write(request: Request) = request.keys(keys).revision(startRevision)
         .flag(stateFirst).flag(prevKv).flag(noPut).flag(noDelete).flag(progress)
-        .long(bufferBytes).text(onGap.name.lowercase()).long(mostKeys)
+        .long(bufferBytes).text(onGap.name.lowercase()).long(maxKeys)
 }
 
 /** One change of a key. The value of a deleted key is empty. */

@@ -35,6 +35,12 @@ class WatchTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun most_keys_is_an_alias_of_max_keys() {
+        assertEquals(7L, WatchOptions(Keys.one("k")).apply { mostKeys = 7 }.maxKeys)
+        assertEquals(7L, WatchOptions(Keys.one("k")).apply { maxKeys = 7 }.mostKeys)
+    }
+
+    @Test
     fun a_batch_whose_future_has_ended_goes_to_the_next_reader() = scenario {
         val watch = client.openWatch(Keys.one("k")).closing()
         val cancelled = Batch().apply { cancel(true) }
