@@ -1,8 +1,8 @@
-// The lints of the page and its tests. server/web-ui/check runs them from the repository's root.
+// The lints of the web UI and its tests. server/web-ui/check runs them from the repository's root.
 
 import js from "@eslint/js";
 
-/** Properties that turn text into markup. The page's content security policy refuses them too, but only when they run. */
+/** Properties that turn text into markup. The content security policy refuses them too, but only when they run. */
 const MARKUP = ["innerHTML", "outerHTML", "insertAdjacentHTML", "setHTMLUnsafe", "parseFromString", "srcdoc"];
 
 export default [

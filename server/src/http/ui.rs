@@ -8,12 +8,12 @@ use super::Answer;
 use crate::member::local_member::LocalMember;
 use crate::net::ResponseBody;
 
-/// Returns None if the path is not one of the page's, or if the member does not serve it.
+/// Returns None if the path does not belong to the web UI, or if the member does not serve it.
 pub(super) fn answer(member: &LocalMember, head: &Parts) -> Option<Answer> {
     if !member.config.serves_ui() {
         return None;
     }
-    let answer = keystead_web_ui::answer(head.uri.path(), head, || context(member))?;
+    let answer = keystead_web_ui::respond(head.uri.path(), head, || context(member))?;
     Some(answer.map(ResponseBody::Whole))
 }
 

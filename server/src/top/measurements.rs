@@ -23,7 +23,7 @@ use crate::watch::KeyRange;
 const WAIT: Duration = Duration::from_secs(1);
 /// A measurement ends when it has not been asked for in this time.
 const ABANDONED_AFTER: Duration = Duration::from_secs(30);
-/// A result is reused for this many times as long as it took, so an open page costs a twentieth of a core.
+/// A result is reused for this many times as long as it took, so an open web UI costs a twentieth of a core.
 const REUSE_FACTOR: u32 = 20;
 /// The most prefixes that are being measured or whose result is kept.
 const PREFIXES: usize = 16;

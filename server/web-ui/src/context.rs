@@ -12,17 +12,18 @@ use serde::Serialize;
 pub struct Context {
     server: &'static str,
     changes: bool,
-    lent: Option<Lent>,
+    #[serde(rename = "lent")]
+    identity: Option<Identity>,
     /// The time limit of a call, if the user chooses it.
     timeout_ms: Option<u128>,
-    /// The origins besides its own that the page may call.
+    /// The origins besides its own that the web UI may call.
     pub(crate) origins: BTreeSet<String>,
 }
 
-/// The credentials that `keystead ui` adds to the web UI's requests.
+/// The user whose credentials `keystead ui` adds to the web UI's requests.
 #[derive(Clone, Debug, Serialize)]
 #[serde(tag = "by", rename_all = "lowercase")]
-pub enum Lent {
+pub enum Identity {
     /// It logs in with a password.
     Password {
         /// The user's name.
@@ -52,18 +53,22 @@ impl Context {
         Context {
             server: "member",
             changes: true,
-            lent: None,
+            identity: None,
             timeout_ms: None,
             origins: urls.filter_map(|url| origin(url, hosts)).collect(),
         }
     }
 
     /// The context of `keystead ui`, which passes on the calls to all members.
-    pub fn of_command(allows_changes: bool, lent: Option<Lent>, timeout: Duration) -> Context {
+    pub fn of_command(
+        allows_changes: bool,
+        identity: Option<Identity>,
+        timeout: Duration,
+    ) -> Context {
         Context {
             server: "command",
             changes: allows_changes,
-            lent,
+            identity,
             timeout_ms: Some(timeout.as_millis()),
             origins: BTreeSet::new(),
         }

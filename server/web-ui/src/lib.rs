@@ -13,12 +13,12 @@ use http::request::Parts;
 use http::response::Builder;
 use http::{Method, Response, StatusCode};
 
-pub use context::{Context, Hosts, Lent};
+pub use context::{Context, Hosts, Identity};
 use files::File;
 
 const INDEX: &str = "index.html";
 
-/// The page loads only its own files, and the browser refuses to turn any string into markup or code. The sources of
+/// The web UI loads only its own files, and the browser refuses to turn any string into markup or code. The sources of
 /// `connect-src` come last, so that origins can be appended.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; base-uri 'none'; \
     form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; \
@@ -26,7 +26,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 
 /// Responds to a request for `/ui` or a path below it. Returns None if `path` does not belong to the web UI. `path` is
 /// the request's path without the server's own prefix.
-pub fn answer(
+pub fn respond(
     path: &str,
     request: &Parts,
     context: impl FnOnce() -> Context,
@@ -53,16 +53,16 @@ pub fn answer(
         head = Response::builder().status(StatusCode::METHOD_NOT_ALLOWED);
         (head, body) = (head.header(ALLOW, "GET, HEAD"), Bytes::new());
     }
-    let answer = head
+    let response = head
         .header(CONTENT_SECURITY_POLICY, policy)
         // The address may hold a secret. With `no-referrer`, some browsers would also hide the origin from this server.
         .header(REFERRER_POLICY, "same-origin")
         .header(X_CONTENT_TYPE_OPTIONS, "nosniff")
         .body(body);
-    Some(answer.expect("all headers are visible ASCII"))
+    Some(response.expect("all headers are visible ASCII"))
 }
 
-/// The head of an answer that depends on the context.
+/// The head of a response that depends on the context.
 fn uncached(content_type: &'static str) -> Builder {
     Response::builder()
         .header(CONTENT_TYPE, content_type)

@@ -1,4 +1,4 @@
-// Checks what the page concludes from the answers to its calls. The server is a list of answers.
+// Checks what the web UI concludes from the responses to its calls. The server is a list of responses.
 
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
@@ -8,13 +8,13 @@ const { call, LINK_EXPIRED, readContext } = await import("../web/api/gateway.js"
 const { Write } = await import("../web/model/write.js");
 
 /** @type {Response[]} */
-const answers = [];
-mock.method(globalThis, "fetch", async () => answers.shift());
+const responses = [];
+mock.method(globalThis, "fetch", async () => responses.shift());
 
 /** @param {bigint} lease */
 const shown = (lease) => ({ key: "k", value: "old", lease, version: 1n, createRevision: 2n, modRevision: 2n });
 
-/** The answer to a write that finds these keys in its way. @param {object[]} kvs */
+/** The response to a write that finds these keys in its way. @param {object[]} kvs */
 const conflict = (...kvs) => Response.json({ responses: [{ response_range: { kvs } }] });
 
 test("a conflict warns if the value would get another lease", async () => {
@@ -26,7 +26,7 @@ test("a conflict warns if the value would get another lease", async () => {
     { lease: 10n, now: [], expected: /had the lease a/ },
   ]) {
     const write = new Write(shown(lease));
-    answers.push(conflict(...now));
+    responses.push(conflict(...now));
     assert.equal(await write.apply("k", "new"), false);
     assert.match(`${write.leaseWarning}`, expected);
   }
@@ -38,14 +38,14 @@ test("only the cluster's refusal is a lack of permission", async () => {
     "Open the link that keystead ui printed.": { kind: "unavailable", message: LINK_EXPIRED },
     "<h1>Forbidden</h1>": { kind: "refused" },
   })) {
-    answers.push(new Response(body, { status: 403 }));
+    responses.push(new Response(body, { status: 403 }));
     await assert.rejects(call("kv/range", {}), expected);
   }
 });
 
 test("calls wait as long as the context says", async (t) => {
   const timeout = t.mock.method(AbortSignal, "timeout");
-  answers.push(Response.json({ timeout_ms: 90_000 }), Response.json({}));
+  responses.push(Response.json({ timeout_ms: 90_000 }), Response.json({}));
   await readContext(new AbortController().signal);
   await call("kv/range", {});
   assert.deepEqual(timeout.mock.calls.at(-1)?.arguments, [91_000]);

@@ -1,4 +1,4 @@
-// Checks how the page reads and writes keys and values.
+// Checks how the web UI reads and writes keys and values.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,10 +1,10 @@
-// Checks what the page concludes from the history: the steps of an undo, and when a client got its lock.
+// Checks what the web UI concludes from the history: the steps of an undo, and when a client got its lock.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
 Object.assign(globalThis, { location: { pathname: "/ui/" } });
-const { turnOf } = await import("../web/model/changes.js");
+const { unblockingDeletion } = await import("../web/model/changes.js");
 const { stepOf } = await import("../web/model/undo.js");
 
 /** @param {string} value @param {bigint} modRevision */
@@ -47,7 +47,8 @@ test("a client gets its lock when the last older rival leaves", () => {
   });
   const changes = [left("l/young", 11n, 23n), left("l/read/a", 4n, 22n), left("l/write/b", 3n, 21n)];
   /** @param {"exclusive" | "read" | number} sharing @param {number} ahead */
-  const turn = (sharing, ahead) => turnOf({ name: "l", sharing, entry: entry("", 10n) }, ahead, changes)?.revision;
+  const turn = (sharing, ahead) =>
+    unblockingDeletion({ name: "l", sharing, entry: entry("", 10n) }, ahead, changes)?.revision;
   assert.deepEqual([turn("exclusive", 0), turn("read", 0)], [22n, 21n]);
   assert.deepEqual([turn(2, 0), turn(2, 1), turn(3, 0)], [21n, 22n, undefined]);
 });

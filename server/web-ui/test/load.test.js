@@ -11,7 +11,7 @@ test("a client's counts are added up, each over its member's own window", () => 
   const { clients, paths } = addUp([
     {
       base: "m1",
-      answer: {
+      response: {
         window_ms: "5000",
         clients: [{ ...client, calls: "50", granted_leases: "2" }],
         paths: [{ path, reads: "50" }],
@@ -19,7 +19,7 @@ test("a client's counts are added up, each over its member's own window", () => 
     },
     {
       base: "m2",
-      answer: {
+      response: {
         window_ms: "10000",
         clients: [{ ...client, calls: "50", renewed_leases: "2" }, { host: "10.0.0.7" }],
         paths: [{ path, reads: "50" }],

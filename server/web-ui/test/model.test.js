@@ -1,4 +1,4 @@
-// Checks what the page concludes from stored keys.
+// Checks what the web UI concludes from stored keys.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

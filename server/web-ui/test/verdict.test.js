@@ -40,8 +40,8 @@ function verdict(members) {
       errors,
       version,
     });
-    const told = { status, metrics: metrics ? new Metrics(metrics.join("\n")) : undefined };
-    return /** @type {Member} */ (state === "up" ? { ...member, ...told } : member);
+    const reported = { status, metrics: metrics ? new Metrics(metrics.join("\n")) : undefined };
+    return /** @type {Member} */ (state === "up" ? { ...member, ...reported } : member);
   });
   const cluster = assemble(listed[0].status ?? assert.fail("m1 is up"), listed, listed[0].metrics);
   return findings(cluster, [], table.now).map(({ tone, sentence, advice, commands = [] }) => [

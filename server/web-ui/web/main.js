@@ -11,7 +11,7 @@ import { render } from "./dom/element.js";
 import { dropUnused, refresh } from "./dom/live.js";
 import { redraw, startDrawing } from "./dom/redraw.js";
 import { route } from "./dom/route.js";
-import { page } from "./views/page.js";
+import { app } from "./views/app.js";
 import { handleShortcut } from "./views/shortcuts.js";
 import { dismissDialog, hasDraft } from "./widgets/dialog.js";
 import { hideSecret } from "./widgets/secret.js";
@@ -20,11 +20,11 @@ import { applyTheme } from "./widgets/theme.js";
 /** Ages and countdowns are shown in whole seconds. */
 const CLOCK_MS = 1000;
 
-const root = /** @type {HTMLElement} */ (document.getElementById("page"));
+const root = /** @type {HTMLElement} */ (document.getElementById("app"));
 
 applyTheme();
 startDrawing(() => {
-  render(root, page());
+  render(root, app());
   dropUnused();
 });
 

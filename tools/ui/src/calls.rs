@@ -15,7 +15,7 @@ use crate::refusal::Refusal;
 /// The path of a member's status.
 const STATUS: &str = "/v3/maintenance/status";
 
-/// The only method that can change keys. The page makes all its changes conditional.
+/// The only method that can change keys. The web UI makes all its changes conditional.
 const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// The release of a lock needs a lease.
@@ -30,7 +30,7 @@ pub(crate) const OF_ONE_MEMBER: [&str; 3] = [
 
 const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
 
-/// etcd does not have this method. The page then gets an empty answer, and shows no authors.
+/// etcd does not have this method. The web UI then gets an empty answer, and shows no authors.
 const CHANGES: &str = "/keystead.history.History/Changes";
 
 /// The path in the gateway, and the gRPC method. Nothing else is passed on.
@@ -63,7 +63,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Translates a request, and refuses it if the page does not need it or may not make it.
+    /// Translates a request, and refuses it if the web UI does not need it or may not make it.
     pub(crate) fn new(path: &str, json: &[u8], allows_changes: bool) -> Result<Call, Refusal> {
         let listed = CALLS.iter().find(|(listed, _)| *listed == path);
         let (_, method) = *listed.ok_or_else(Refusal::not_served)?;

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::refusal::Refusal;
 
-/// The time limit for `/metrics`. The page gives up sooner.
+/// The time limit for `/metrics`. The web UI gives up sooner.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An address with the user's credentials.

@@ -14,7 +14,7 @@ mod admission;
 mod calls;
 mod connection;
 mod endpoint;
-mod lent;
+mod identity;
 mod members;
 mod refusal;
 mod routes;
@@ -76,7 +76,7 @@ impl Ui {
     /// Every kind of [`StartError`].
     pub async fn start(options: Options) -> Result<Ui, StartError> {
         let mut connect = options.connect;
-        // The page must also show a cluster that has no leader.
+        // The web UI must also show a cluster that has no leader.
         connect.call.requires_leader = false;
         let client = Client::connect(connect.clone()).await?;
         let mut login_failure = None;
@@ -96,7 +96,7 @@ impl Ui {
         let routes = Routes {
             secret,
             allows_changes: options.allows_changes,
-            lent: lent::describe(&connect),
+            identity: identity::describe(&connect),
             deadline: connect.call.deadline,
             members: Members::new(client.clone(), connect.clone())?,
             connect,

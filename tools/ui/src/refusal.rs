@@ -23,7 +23,7 @@ impl Refusal {
         Refusal::new(Code::InvalidArgument, cause)
     }
 
-    /// The page does not need this request.
+    /// The web UI does not need this request.
     pub(crate) fn not_served() -> Refusal {
         Refusal::new(Code::NotFound, "keystead ui does not serve this request")
     }

@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use keystead_client::{Client, Code, ConnectOptions};
 use keystead_json::handshake;
 use keystead_status::{Finding, compare_endpoints};
-use keystead_web_ui::{Context, Lent};
+use keystead_web_ui::{Context, Identity};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -29,7 +29,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) struct Routes {
     pub secret: Secret,
     pub allows_changes: bool,
-    pub lent: Option<Lent>,
+    pub identity: Option<Identity>,
     /// The timeout of the web UI's calls.
     pub deadline: Duration,
     /// Fails over between the user's endpoints.
@@ -73,8 +73,9 @@ impl Routes {
         head: &Parts,
         body: Incoming,
     ) -> Result<Response<Bytes>, Refusal> {
-        let context = || Context::of_command(self.allows_changes, self.lent.clone(), self.deadline);
-        if let Some(file) = keystead_web_ui::answer(path, head, context) {
+        let context =
+            || Context::of_command(self.allows_changes, self.identity.clone(), self.deadline);
+        if let Some(file) = keystead_web_ui::respond(path, head, context) {
             return Ok(file);
         }
         if path == "/v3/watch" && handshake::is_handshake(head) {
@@ -153,7 +154,7 @@ fn of_member(path: &str) -> Option<(u64, &str)> {
     Some((id.parse().ok()?, path))
 }
 
-/// The token of a user who logged in on the page.
+/// The token of a user who logged in through the web UI.
 fn token(head: &Parts) -> Option<HeaderValue> {
     let token = head.headers.get(AUTHORIZATION);
     token.filter(|token| !token.is_empty()).cloned()

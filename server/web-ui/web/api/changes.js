@@ -31,14 +31,14 @@ import { encodeRange } from "./ranges.js";
  */
 export async function readChanges(range, options, signal) {
   const request = { ...encodeRange(range), ...options, serializable: true };
-  const answer = await call("keystead/history/changes", request, signal);
-  if (!answer.revision) return undefined;
+  const response = await call("keystead/history/changes", request, signal);
+  if (!response.revision) return undefined;
   return {
-    changes: (answer.changes ?? []).map(decodeChange),
-    more: answer.more ?? false,
-    revision: BigInt(answer.revision),
-    compacted: BigInt(answer.compacted ?? 0),
-    isEnabled: answer.enabled ?? false,
+    changes: (response.changes ?? []).map(decodeChange),
+    more: response.more ?? false,
+    revision: BigInt(response.revision),
+    compacted: BigInt(response.compacted ?? 0),
+    isEnabled: response.enabled ?? false,
   };
 }
 

@@ -1,8 +1,8 @@
-// Calls etcd's JSON gateway. All addresses are relative to the page, so it works below any path.
+// Calls etcd's JSON gateway. All addresses are relative to the document, so it works below any path.
 
 import { session } from "./session.js";
 
-/** @import { Answers, Context } from "./wire.d.ts" */
+/** @import { Responses, Context } from "./wire.d.ts" */
 
 /**
  * The longest wait for a response, unless the context has a limit. A server gives up on a write after seven seconds.
@@ -16,7 +16,7 @@ const TIMEOUT_MARGIN_MS = 1000;
 export const LINK_EXPIRED = "keystead ui was restarted, so open the new link that it printed";
 
 /** The largest response that the web UI reads. */
-const MAX_ANSWER_BYTES = 32 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
 
 /** Browsers open six connections to a host. One list of calls leaves some of them to the rest of the web UI. */
 const PARALLEL_CALLS = 3;
@@ -54,7 +54,7 @@ export function ignore(kind) {
 
 /**
  * Makes a call as the user of this tab. If the server wants a login, the session notes that.
- * @template {keyof Answers} Path
+ * @template {keyof Responses} Path
  * @param {Path} path
  * @param {object} request
  * @param {AbortSignal} [signal]
@@ -71,7 +71,7 @@ export async function call(path, request, signal) {
 
 /**
  * Makes a call to the member at `base`.
- * @template {keyof Answers} Path
+ * @template {keyof Responses} Path
  * @param {string} base
  * @param {Path} path
  * @param {object} request
@@ -84,7 +84,7 @@ export async function post(base, path, request, { signal, token }) {
   const headers = { "content-type": "application/json", ...anyRole, ...authorization(token) };
   const body = encodeRequest(request);
   const text = await fetchText(`${base}v3/${path}`, signal, { method: "POST", headers, body });
-  return /** @type {Answers[Path]} */ (parse(text));
+  return /** @type {Responses[Path]} */ (parse(text));
 }
 
 /**
@@ -155,7 +155,7 @@ async function readBody({ body }) {
   let text = "";
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     text += chunk.value;
-    if (text.length > MAX_ANSWER_BYTES) {
+    if (text.length > MAX_RESPONSE_BYTES) {
       await reader.cancel();
       throw new CallError("too large", "the response is too large for the web UI; use the command line");
     }
@@ -175,8 +175,8 @@ function refusal(status, body) {
     );
   }
   if (body.startsWith("Open the link that keystead ui printed")) return new CallError("unavailable", LINK_EXPIRED);
-  const told = body.startsWith("{") ? /** @type {{ message?: string }} */ (parse(body)).message : undefined;
-  const message = told?.replace(/^etcdserver: (mvcc: )?/, "") ?? `the server responded with HTTP status ${status}`;
+  const reported = body.startsWith("{") ? /** @type {{ message?: string }} */ (parse(body)).message : undefined;
+  const message = reported?.replace(/^etcdserver: (mvcc: )?/, "") ?? `the server responded with HTTP status ${status}`;
   if (/user name is empty|invalid auth token|revision of auth store is old/.test(message)) {
     return new CallError("login", message);
   }
@@ -185,9 +185,9 @@ function refusal(status, body) {
   if (message.includes("rpc not supported for learner")) return new CallError("role", message);
   if (message.includes("larger than max")) return new CallError("too large", message);
   // Without a message, the refusal comes from a guard or a proxy, and not from the user's roles.
-  if (status === 403 && told) return new CallError("denied", message);
+  if (status === 403 && reported) return new CallError("denied", message);
   // etcd and older releases lack Keystead's own calls.
-  if (status === 501 || (status === 404 && told === "Not Found")) return new CallError("unsupported", message);
+  if (status === 501 || (status === 404 && reported === "Not Found")) return new CallError("unsupported", message);
   // After a cancellation (499), a timeout or an error of the server, a write may have been applied.
   return new CallError(status >= 499 || status === 408 ? "unavailable" : "refused", message);
 }

@@ -42,12 +42,12 @@ export function decodeKeyValue(kv) {
  * @param {AbortSignal} signal
  */
 export async function readRange(range, options, signal) {
-  const answer = await call("kv/range", { ...encodeRange(range), ...options, serializable: true }, signal);
+  const response = await call("kv/range", { ...encodeRange(range), ...options, serializable: true }, signal);
   return {
-    entries: (answer.kvs ?? []).map(decodeKeyValue),
-    more: answer.more ?? false,
-    count: Number(answer.count ?? 0),
-    revision: BigInt(answer.header?.revision ?? 0),
+    entries: (response.kvs ?? []).map(decodeKeyValue),
+    more: response.more ?? false,
+    count: Number(response.count ?? 0),
+    revision: BigInt(response.header?.revision ?? 0),
   };
 }
 
@@ -67,8 +67,8 @@ export async function readKey(key, signal, revision = 0n) {
  * @param {AbortSignal} signal
  */
 export async function readKeys(keys, signal, revision = 0n) {
-  const { answers } = await readMany(keys.map(keyRange), { revision }, signal);
-  return answers.flatMap((answer) => (answer.kvs ?? []).map(decodeKeyValue));
+  const { responses } = await readMany(keys.map(keyRange), { revision }, signal);
+  return responses.flatMap((response) => (response.kvs ?? []).map(decodeKeyValue));
 }
 
 /**
@@ -79,8 +79,8 @@ export async function readKeys(keys, signal, revision = 0n) {
  */
 export async function readOldest(ranges, limit, signal) {
   const options = { limit, keys_only: true, sort_target: "CREATE", sort_order: "ASCEND" };
-  const { answers } = await readMany(ranges, options, signal);
-  return answers.flatMap((answer) => (answer.kvs ?? []).map(decodeKeyValue));
+  const { responses } = await readMany(ranges, options, signal);
+  return responses.flatMap((response) => (response.kvs ?? []).map(decodeKeyValue));
 }
 
 /**
@@ -89,8 +89,8 @@ export async function readOldest(ranges, limit, signal) {
  * @param {AbortSignal} [signal]
  */
 export async function countKeys(ranges, signal) {
-  const { answers, revision } = await readMany(ranges, { count_only: true }, signal);
-  const counts = answers.map((answer) => Number(answer.count ?? 0));
+  const { responses, revision } = await readMany(ranges, { count_only: true }, signal);
+  const counts = responses.map((response) => Number(response.count ?? 0));
   return { counts, total: counts.reduce((sum, count) => sum + count, 0), revision };
 }
 
@@ -101,14 +101,14 @@ export async function countKeys(ranges, signal) {
  */
 async function readMany(ranges, options, signal) {
   const reads = ranges.map((range) => ({ request_range: { ...encodeRange(range), ...options, serializable: true } }));
-  const answers = [];
+  const responses = [];
   let revision = 0n;
   for (let first = 0; first < reads.length; first += READS_PER_TXN) {
-    const answer = await call("kv/txn", { success: reads.slice(first, first + READS_PER_TXN) }, signal);
-    answers.push(...(answer.responses ?? []).map((response) => response.response_range ?? {}));
-    revision ||= BigInt(answer.header?.revision ?? 0);
+    const response = await call("kv/txn", { success: reads.slice(first, first + READS_PER_TXN) }, signal);
+    responses.push(...(response.responses ?? []).map((result) => result.response_range ?? {}));
+    revision ||= BigInt(response.header?.revision ?? 0);
   }
-  return { answers, revision };
+  return { responses, revision };
 }
 
 /**
@@ -151,11 +151,11 @@ export function deleteIfUnchanged({ key, modRevision }, required) {
  * @param {bigint} revision
  */
 export async function deleteRangeIfUnchanged(range, revision) {
-  const answer = await call("kv/txn", {
+  const response = await call("kv/txn", {
     compare: [{ ...encodeRange(range), target: "MOD", result: "LESS", mod_revision: revision + 1n }],
     success: [{ request_delete_range: encodeRange(range) }],
   });
-  return answer.succeeded ? BigInt(answer.header?.revision ?? 0) : undefined;
+  return response.succeeded ? BigInt(response.header?.revision ?? 0) : undefined;
 }
 
 /**
@@ -163,7 +163,7 @@ export async function deleteRangeIfUnchanged(range, revision) {
  * @param {{ key: Bytes, value: Bytes | undefined, modRevision: bigint }[]} writes No value deletes the key.
  */
 export async function writeAllIfUnchanged(writes) {
-  const answer = await call("kv/txn", {
+  const response = await call("kv/txn", {
     compare: writes.map((it) => ({ key: btoa(it.key), target: "MOD", result: "EQUAL", mod_revision: it.modRevision })),
     success: writes.map(({ key, value }) =>
       value === undefined
@@ -171,7 +171,7 @@ export async function writeAllIfUnchanged(writes) {
         : { request_put: { key: btoa(key), value: btoa(value) } },
     ),
   });
-  return answer.succeeded ?? false;
+  return response.succeeded ?? false;
 }
 
 /**
@@ -182,12 +182,12 @@ export async function writeAllIfUnchanged(writes) {
  * @returns {Promise<Outcome>}
  */
 async function changeKey(key, modRevision, change, conditions = []) {
-  const answer = await call("kv/txn", {
+  const response = await call("kv/txn", {
     compare: [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: modRevision }, ...conditions],
     success: [change],
     failure: [{ request_range: { key: btoa(key) } }],
   });
-  const current = answer.responses?.[0]?.response_range?.kvs?.[0];
-  const revision = BigInt(answer.header?.revision ?? 0);
-  return { applied: answer.succeeded ?? false, current: current && decodeKeyValue(current), revision };
+  const current = response.responses?.[0]?.response_range?.kvs?.[0];
+  const revision = BigInt(response.header?.revision ?? 0);
+  return { applied: response.succeeded ?? false, current: current && decodeKeyValue(current), revision };
 }

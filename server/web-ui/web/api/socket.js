@@ -5,7 +5,7 @@ import { CallError, encodeRequest } from "./gateway.js";
 import { session } from "./session.js";
 
 /** @import { WatchResponse } from "./wire.d.ts" */
-/** @typedef {{ answer: (response: WatchResponse, sizeBytes: number) => void, fail: (error: Error) => void }} Listener */
+/** @typedef {{ receive: (response: WatchResponse, sizeBytes: number) => void, fail: (error: Error) => void }} Listener */
 
 /** A socket is replaced after this time, in case a proxy or a firewall has dropped it without a word. */
 const MAX_AGE_MS = 5 * 60_000;
@@ -57,6 +57,6 @@ export class WatchSocket {
     const { result, error } = /** @type {{ result?: WatchResponse, error?: { message?: string } }} */ (parsed);
     // The refusal of a new watch does not say which one is meant. Its usual cause is an expired token.
     if (!result || (result.created && result.canceled)) this.close(result?.cancel_reason ?? error?.message);
-    else for (const listener of this.listeners) listener.answer(result, message.length);
+    else for (const listener of this.listeners) listener.receive(result, message.length);
   }
 }

@@ -93,7 +93,7 @@ export async function replay(key, revision, signal, take) {
  * Forwards the responses until `isLast` returns true or the signal aborts.
  * @param {WatchSocket} socket
  * @param {AbortSignal} signal
- * @param {(...answer: Parameters<Listener["answer"]>) => boolean} isLast
+ * @param {(...received: Parameters<Listener["receive"]>) => boolean} isLast
  * @returns {Promise<void>}
  */
 function listen(socket, signal, isLast) {
@@ -105,7 +105,7 @@ function listen(socket, signal, isLast) {
     };
     /** @type {Listener} */
     const listener = {
-      answer(response, sizeBytes) {
+      receive(response, sizeBytes) {
         try {
           if (isLast(response, sizeBytes)) end(undefined);
         } catch (error) {

@@ -93,7 +93,7 @@ export interface Change {
 }
 
 /** The response for each path below `/v3/`. */
-export interface Answers {
+export interface Responses {
   "kv/range": RangeResponse;
   "kv/txn": {
     header?: Header;

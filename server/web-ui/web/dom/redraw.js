@@ -1,4 +1,4 @@
-// Schedules the drawing of the page. Whatever changes a state calls `redraw`, and the whole page is drawn from the
+// Schedules the drawing of the web UI. Whatever changes a state calls `redraw`, and everything is drawn from the
 // states once for many such calls.
 
 /** After a drawing, the next one waits this many times as long as it took, so a busy cluster cannot freeze the tab. */
@@ -12,9 +12,9 @@ let draw;
 let isScheduled = false;
 let earliest = 0;
 
-/** @param {() => void} drawPage */
-export function startDrawing(drawPage) {
-  draw = drawPage;
+/** @param {() => void} drawApp */
+export function startDrawing(drawApp) {
+  draw = drawApp;
   draw();
 }
 

@@ -1,5 +1,5 @@
 // Finds out who the user is, and which keys they may read. The server refuses a range that is readable only in part,
-// so every read of the web UI is cut to these ranges.
+// so every read of the web UI is limited to these ranges.
 
 import { call, callEach, ignore, readContext } from "../api/gateway.js";
 import { checkReadable } from "../api/kv.js";
@@ -13,7 +13,7 @@ import { reachesLeader } from "./status.js";
 /**
  * @typedef {object} Access
  * @property {Context} context
- * @property {string | undefined} user Unknown without a login or lent credentials.
+ * @property {string | undefined} user Unknown without a login or the credentials of `keystead ui`.
  * @property {Range[]} readable
  * @property {boolean} isLimited Whether the server refuses some keys.
  */

@@ -1,4 +1,4 @@
-// The part of the verdict about certificates that end. It reads the members' metrics, so etcd has no such findings.
+// The part of the verdict about certificate expiry. It reads the members' metrics, so etcd has no such findings.
 
 import { duration, list } from "../formats/units.js";
 
@@ -8,27 +8,27 @@ import { duration, list } from "../formats/units.js";
 const EXPIRY = "keystead_certificate_expiry_timestamp_seconds";
 const START = "keystead_certificate_start_timestamp_seconds";
 
-/** The warning begins this long before the end, or a third of the certificate's life if that is shorter. */
+/** The warning begins this long before the expiry, or a third of the certificate's life if that is shorter. */
 const NOTICE_SECS = 30 * 86400;
 
 /**
- * One finding for those that have ended, and one for those that end soon. Each names the one that ends first.
+ * One finding for those that have expired, and one for those that expire soon. Each identifies the earliest.
  * @param {Cluster} cluster
  * @param {number} nowSecs
  * @returns {Generator<Finding>}
  */
 export function* certificates({ members }, nowSecs) {
   const due = members.flatMap((member) => dueAt(member, nowSecs)).sort((a, b) => a.leftSecs - b.leftSecs);
-  for (const hasEnded of [true, false]) {
-    const [first, ...others] = due.filter(({ leftSecs }) => leftSecs <= 0 === hasEnded);
+  for (const hasExpired of [true, false]) {
+    const [first, ...others] = due.filter(({ leftSecs }) => leftSecs <= 0 === hasExpired);
     if (!first) continue;
     const time = duration(Math.abs(first.leftSecs));
     const holders = list(new Set(others.map(({ member }) => member)));
     const more =
-      others.length > 0 ? ` Also ${hasEnded ? "expired" : "expiring"}: ${others.length} more on ${holders}.` : "";
+      others.length > 0 ? ` Also ${hasExpired ? "expired" : "expiring"}: ${others.length} more on ${holders}.` : "";
     yield {
-      tone: hasEnded ? "bad" : "warning",
-      sentence: `The certificate ${first.subject} on ${first.member} ${hasEnded ? `expired ${time} ago` : `expires in ${time}`}.`,
+      tone: hasExpired ? "bad" : "warning",
+      sentence: `The certificate ${first.subject} on ${first.member} ${hasExpired ? `expired ${time} ago` : `expires in ${time}`}.`,
       advice: `Renew ${first.file}: new connections cannot use an expired certificate.${more}`,
       commands: ["keystead cert renew FOLDER   # the directory created by keystead init"],
     };

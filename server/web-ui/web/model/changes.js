@@ -34,8 +34,8 @@ export function changesSource(readable, prefix) {
   const ranges = within(readable, prefixRange(prefix));
   return {
     async load({ signal }) {
-      const answers = await callEach(ranges, (range) => readChanges(range, { limit: LISTED }, signal));
-      const listings = answers.filter((listing) => listing !== undefined);
+      const responses = await callEach(ranges, (range) => readChanges(range, { limit: LISTED }, signal));
+      const listings = responses.filter((listing) => listing !== undefined);
       const changes = listings.flatMap((it) => it.changes);
       changes.sort((a, b) => ascending(b.revision, a.revision) || ascending(a.key, b.key));
       const isEnabled = listings.every((it) => it.isEnabled);
@@ -43,7 +43,7 @@ export function changesSource(readable, prefix) {
         changes: changes.slice(0, LISTED),
         more: changes.length > LISTED || listings.some((it) => it.more),
         isCompacted: listings.some((it) => it.compacted > 1n),
-        authors: listings.length < answers.length ? "unsupported" : isEnabled ? "stored" : "disabled",
+        authors: listings.length < responses.length ? "unsupported" : isEnabled ? "stored" : "disabled",
         revision: listings.map((it) => it.revision).sort(ascending)[0] ?? 0n,
       };
     },
@@ -52,7 +52,7 @@ export function changesSource(readable, prefix) {
 }
 
 /**
- * When a holder got its lock. If the history does not tell, it is the time of the request, and not exact.
+ * When a holder got its lock. If the history lacks that, it is the time of the request, and not exact.
  * @param {Contender} holder
  * @param {number} ahead The holders that are older.
  * @returns {Source<{ timeMs: number | undefined, isExact: boolean }>}
@@ -64,8 +64,8 @@ export function heldSinceSource(holder, ahead) {
       const queue = prefixRange(`${holder.name}/`);
       const since = await readChanges(queue, { limit: LISTED, min_revision: createRevision }, signal);
       if (!since) return { timeMs: undefined, isExact: false };
-      const turn = turnOf(holder, ahead, since.changes);
-      if (turn) return { timeMs: turn.author?.timeMs, isExact: true };
+      const deletion = unblockingDeletion(holder, ahead, since.changes);
+      if (deletion) return { timeMs: deletion.author?.timeMs, isExact: true };
       const first = { limit: 1, before_revision: createRevision + 1n };
       const created = (await readChanges(keyRange(key), first, signal))?.changes[0];
       return { timeMs: created?.author?.timeMs, isExact: !since.more && since.compacted <= createRevision };
@@ -75,12 +75,12 @@ export function heldSinceSource(holder, ahead) {
 }
 
 /**
- * The deletion that made it the holder's turn. Undefined if none of these changes did.
+ * The deletion that gave the holder its lock. Undefined if none of these changes did.
  * @param {Pick<Contender, "name" | "sharing" | "entry">} holder
  * @param {number} ahead
  * @param {Change[]} changes The newest comes first.
  */
-export function turnOf({ name, sharing, entry }, ahead, changes) {
+export function unblockingDeletion({ name, sharing, entry }, ahead, changes) {
   const rivals = sharing === "read" ? `${name}/write/` : `${name}/`;
   const left = changes.filter(
     (it) => it.isDeleted && it.key.startsWith(rivals) && it.createRevision < entry.createRevision,

@@ -57,7 +57,7 @@ export function clusterSource(context) {
     async load({ signal, previous, publish }) {
       const status = decodeStatus(await call("maintenance/status", {}, signal));
       const listed = await readMembers(status, signal);
-      const asked = listed.map((member) => (member.id === status.member ? answering(member, status) : member));
+      const asked = listed.map((member) => (member.id === status.member ? withStatus(member, status) : member));
       // A dead member takes seconds to fail, and the first screen does not wait for it.
       if (!previous) publish(assemble(status, asked, undefined, false));
       const limited = AbortSignal.any([signal, AbortSignal.timeout(STATUS_TIMEOUT_MS)]);
@@ -144,14 +144,14 @@ function readMetrics(base, signal) {
 async function ask(context, member, before, signal) {
   if (member.state !== "asking") return member;
   for (const base of basesOf(context, member)) {
-    const answer = post(base, "maintenance/status", {}, { signal, token: session.login?.token });
-    const status = await answer.then(decodeStatus, () => undefined);
+    const response = post(base, "maintenance/status", {}, { signal, token: session.login?.token });
+    const status = await response.then(decodeStatus, () => undefined);
     // Seen from the browser, an address such as localhost may lead to another server.
     if (status?.member !== member.id) continue;
     const { metrics, metricsTimeMs = 0 } = before ?? {};
     if (Date.now() - metricsTimeMs < OTHER_METRICS_POLL_MS)
-      return { ...answering(member, status), metrics, metricsTimeMs };
-    return { ...answering(member, status), metrics: await readMetrics(base, signal), metricsTimeMs: Date.now() };
+      return { ...withStatus(member, status), metrics, metricsTimeMs };
+    return { ...withStatus(member, status), metrics: await readMetrics(base, signal), metricsTimeMs: Date.now() };
   }
   return member;
 }
@@ -178,7 +178,7 @@ export function basesOf({ server, origins = [] }, { id, urls }) {
  * @param {Status} status
  * @returns {Member}
  */
-function answering(member, status) {
+function withStatus(member, status) {
   return { ...member, state: "up", status };
 }
 

@@ -37,7 +37,7 @@ const POLL_MS = 5000;
 /**
  * @param {Range[]} readable
  * @param {Bytes} namespace
- * @returns {Source<{ jobs: Job[], isCut: boolean, revision: bigint }>}
+ * @returns {Source<{ jobs: Job[], isTruncated: boolean, revision: bigint }>}
  */
 export function jobsSource(readable, namespace) {
   const prefix = `${namespace}__jobs/`;
@@ -50,7 +50,7 @@ export function jobsSource(readable, namespace) {
         entries.push(...(await pager.next(signal, MAX_JOBS - entries.length)));
       const asksLeases = await reachesLeader(signal);
       const jobs = await callEach(entries, (entry) => readJob(entry, prefix, asksLeases, signal));
-      return { jobs: jobs.filter((job) => job !== undefined), isCut: !pager.done, revision: pager.revision };
+      return { jobs: jobs.filter((job) => job !== undefined), isTruncated: !pager.done, revision: pager.revision };
     },
     outdated({ jobs, revision }, { signal }) {
       const polls = jobs.some(({ state }) => state === "running" || state === "started")

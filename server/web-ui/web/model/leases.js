@@ -12,8 +12,8 @@ import { reachesLeader } from "./status.js";
 /**
  * @typedef {object} Lease
  * @property {bigint} id
- * @property {{ grantedSecs: number, expiresMs: number } | undefined} time It ends then, by the browser's clock, unless it
- *   is renewed. Undefined if the member cannot tell.
+ * @property {{ grantedSecs: number, expiresMs: number } | undefined} time It expires then, by the browser's clock, unless it
+ *   is renewed. Undefined if the member cannot report it.
  * @property {Bytes[] | undefined} keys Undefined if the user may not read all of them.
  */
 
@@ -31,24 +31,24 @@ export async function listLeases(signal) {
 }
 
 /**
- * Returns undefined if the lease has ended.
+ * Returns undefined if the lease has expired or was revoked.
  * @param {bigint} id
  * @param {AbortSignal} signal
  * @returns {Promise<Lease | undefined>}
  */
 export async function readLease(id, signal) {
   const withKeys = await call("lease/timetolive", { ID: id, keys: true }, signal).catch(ignore("denied"));
-  const answer = withKeys ?? (await call("lease/timetolive", { ID: id }, signal));
-  const remainingSecs = Number(answer.TTL ?? 0);
+  const response = withKeys ?? (await call("lease/timetolive", { ID: id }, signal));
+  const remainingSecs = Number(response.TTL ?? 0);
   if (remainingSecs < 0) return undefined;
   const keys = withKeys && (withKeys.keys ?? []).map((key) => atob(key)).sort(ascending);
-  const time = { grantedSecs: Number(answer.grantedTTL ?? 0), expiresMs: Date.now() + remainingSecs * 1000 };
+  const time = { grantedSecs: Number(response.grantedTTL ?? 0), expiresMs: Date.now() + remainingSecs * 1000 };
   return { id, time, keys };
 }
 
 /**
  * @param {Range[]} readable
- * @param {number} page Counts from 0. The last page stands in for those beyond it.
+ * @param {number} page Counts from 0. A number beyond the last page selects the last page.
  * @returns {Source<{ leases: Lease[], total: number, page: number, isAll: boolean, hasTimes: boolean }>}
  */
 export function leasePageSource(readable, page) {

@@ -9,7 +9,7 @@ import { STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
 /** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
 /** @import { Cluster, Member } from "./cluster.js" */
-/** @typedef {{ member: Member, base: string, answer: LoadResponse }} Answer */
+/** @typedef {{ member: Member, base: string, response: LoadResponse }} Report */
 /** @typedef {{ member: Member, cause: "unsupported" | "denied" | "unreachable" }} Missing */
 /**
  * @typedef {object} Client Calls, errors and bytes are for each second.
@@ -47,9 +47,9 @@ export function loadSource(context, { members, status }, byConnection) {
           return denied ?? ask(member, isOwn ? ["../"] : basesOf(context, member), byConnection, limited);
         }),
       );
-      const answers = outcomes.filter((outcome) => "answer" in outcome);
+      const reports = outcomes.filter((outcome) => "response" in outcome);
       const missing = outcomes.filter((outcome) => "cause" in outcome);
-      return { ...addUp(answers), counted: answers.map(({ member }) => member), missing };
+      return { ...addUp(reports), counted: reports.map(({ member }) => member), missing };
     },
     outdated: STATUS_POLL_MS,
   };
@@ -60,15 +60,15 @@ export function loadSource(context, { members, status }, byConnection) {
  * @param {string[]} bases
  * @param {boolean} byConnection
  * @param {AbortSignal} signal
- * @returns {Promise<Answer | Missing>}
+ * @returns {Promise<Report | Missing>}
  */
 async function ask(member, bases, byConnection, signal) {
   for (const base of bases) {
     try {
       const options = { signal, token: session.login?.token };
-      const answer = await post(base, "keystead/top/load", { by_connection: byConnection }, options);
+      const response = await post(base, "keystead/top/load", { by_connection: byConnection }, options);
       // Seen from the browser, an address such as localhost may lead to another server.
-      if (BigInt(answer.member_id ?? 0) === member.id) return { member, base, answer };
+      if (BigInt(response.member_id ?? 0) === member.id) return { member, base, response };
     } catch (error) {
       if (failedAs(error, "unsupported")) return { member, cause: "unsupported" };
       if (failedAs(error, "denied")) return { member, cause: "denied" };
@@ -77,15 +77,15 @@ async function ask(member, bases, byConnection, signal) {
   return { member, cause: "unreachable" };
 }
 
-/** @param {Pick<Answer, "base" | "answer">[]} answers */
-export function addUp(answers) {
+/** @param {Pick<Report, "base" | "response">[]} reports */
+export function addUp(reports) {
   /** @type {Map<string, Client>} */
   const clients = new Map();
   /** @type {Map<Bytes, Path>} */
   const paths = new Map();
-  for (const { base, answer } of answers) {
-    const rate = (count = "0") => (Number(count) * 1000) / Number(answer.window_ms ?? 1);
-    for (const { host = "", port = 0, user = "", program = "", ...counts } of answer.clients ?? []) {
+  for (const { base, response } of reports) {
+    const rate = (count = "0") => (Number(count) * 1000) / Number(response.window_ms ?? 1);
+    for (const { host = "", port = 0, user = "", program = "", ...counts } of response.clients ?? []) {
       const name = { host, port, user, program };
       const id = JSON.stringify(name);
       const sum = clients.get(id);
@@ -103,7 +103,7 @@ export function addUp(answers) {
         renewedLeases: (sum?.renewedLeases ?? 0) + Number(counts.renewed_leases ?? 0),
       });
     }
-    for (const counts of answer.paths ?? []) {
+    for (const counts of response.paths ?? []) {
       const path = atob(counts.path ?? "");
       const { reads = 0, writes = 0, bytes = 0 } = paths.get(path) ?? {};
       paths.set(path, {
@@ -131,6 +131,6 @@ export function leasesOf({ grantedLeases, renewedLeases }) {
  */
 export async function disconnect({ name, bases }) {
   const token = session.login?.token;
-  const answers = await Promise.all(bases.map((base) => post(base, "keystead/top/disconnect", name, { token })));
-  return answers.reduce((sum, { connections = 0 }) => sum + Number(connections), 0);
+  const responses = await Promise.all(bases.map((base) => post(base, "keystead/top/disconnect", name, { token })));
+  return responses.reduce((sum, { connections = 0 }) => sum + Number(connections), 0);
 }

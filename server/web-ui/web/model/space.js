@@ -1,4 +1,4 @@
-// Asks a member what fills the store below a prefix, history included. `usage.js` stands in where no member can tell.
+// Asks a member what fills the store below a prefix, history included. `usage.js` is the fallback, as for etcd.
 
 import { call, failedAs } from "../api/gateway.js";
 import { STATUS_POLL_MS } from "./status.js";
@@ -27,15 +27,15 @@ export function spaceSource(prefix) {
     async load({ signal, previous }) {
       if (previous === null) return null;
       try {
-        const answer = await call("keystead/top/space", { prefix: btoa(prefix) }, signal);
-        if (!answer.done && previous?.isDone) return previous;
+        const response = await call("keystead/top/space", { prefix: btoa(prefix) }, signal);
+        if (!response.done && previous?.isDone) return previous;
         return {
-          isDone: answer.done ?? false,
-          total: decodeUsage(answer.total ?? {}),
-          children: (answer.children ?? []).map(decodeUsage),
-          measuredMs: Date.now() - Number(answer.age_ms ?? 0),
-          usedBytes: Number(answer.used_bytes ?? 0),
-          quotaBytes: Number(answer.quota_bytes ?? 0),
+          isDone: response.done ?? false,
+          total: decodeUsage(response.total ?? {}),
+          children: (response.children ?? []).map(decodeUsage),
+          measuredMs: Date.now() - Number(response.age_ms ?? 0),
+          usedBytes: Number(response.used_bytes ?? 0),
+          quotaBytes: Number(response.quota_bytes ?? 0),
         };
       } catch (error) {
         if (failedAs(error, "unsupported") || failedAs(error, "denied")) return null;

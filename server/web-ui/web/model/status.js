@@ -56,9 +56,9 @@ export async function lacksLeader(signal) {
  * @param {AbortSignal} signal
  */
 export async function reachesLeader(signal) {
-  const answer = await call("maintenance/status", {}, signal).catch(ignore("denied"));
-  if (!answer) return true;
-  const { leader, role, isLearner } = decodeStatus(answer);
+  const response = await call("maintenance/status", {}, signal).catch(ignore("denied"));
+  if (!response) return true;
+  const { leader, role, isLearner } = decodeStatus(response);
   return leader !== 0n && role === "primary" && !isLearner;
 }
 

@@ -11,7 +11,7 @@ import { reachesLeader } from "./status.js";
  * @property {{ name: string, roles: string[] }[]} users
  * @property {Role[]} roles
  * @property {boolean} isEnabled
- * @property {boolean} isCut
+ * @property {boolean} isTruncated
  * @property {string | undefined} revision Of users and roles. Undefined unless the user may list them.
  */
 
@@ -42,8 +42,8 @@ export function accountsSource(self) {
         ? ((await call("auth/role/list", {}, signal)).roles ?? [])
         : users.flatMap(({ roles }) => roles);
       const roles = await callEach(roleNames.slice(0, MAX_ACCOUNTS), (name) => readRole(name, signal));
-      const isCut = Math.max(userNames.length, roleNames.length) > MAX_ACCOUNTS;
-      return { users, roles, isEnabled, isCut, revision: all && (revision ?? "0") };
+      const isTruncated = Math.max(userNames.length, roleNames.length) > MAX_ACCOUNTS;
+      return { users, roles, isEnabled, isTruncated, revision: all && (revision ?? "0") };
     },
     outdated: POLL_MS,
   };

@@ -14,7 +14,7 @@ export class Write {
    * The value of the last attempt that got no response.
    * @type {Bytes | undefined}
    */
-  #unanswered;
+  #unconfirmed;
 
   /**
    * @param {KeyValue | undefined} base The version that the write replaces.
@@ -32,11 +32,11 @@ export class Write {
    */
   async apply(key, value) {
     const { applied, current } = await putIfUnchanged(key, value, this.base).catch((/** @type {unknown} */ error) => {
-      if (failedAs(error, "unavailable")) this.#unanswered = value;
+      if (failedAs(error, "unavailable")) this.#unconfirmed = value;
       throw error;
     });
     if (applied) return true;
-    if (value === this.#unanswered && current?.value === value && current.lease === (this.base?.lease ?? 0n))
+    if (value === this.#unconfirmed && current?.value === value && current.lease === (this.base?.lease ?? 0n))
       return true;
     [this.base, this.hasConflict] = [current, true];
     return false;

@@ -24,7 +24,7 @@ export function jobsView(access) {
   return [
     heading("Jobs", "Scheduled jobs and their last runs.", searchField("namespace", "Namespace")),
     limitedView(access, "jobs"),
-    loaded(live, ({ jobs, isCut }) => [
+    loaded(live, ({ jobs, isTruncated }) => [
       jobs.length > 0
         ? jobs.map(card)
         : empty(
@@ -37,7 +37,7 @@ export function jobsView(access) {
             "A job appears here with its first run.",
             "keystead once --cron '0 3 * * *' report -- make report",
           ),
-      isCut && h("p.footnote", `These are the first ${MAX_JOBS} jobs.`),
+      isTruncated && h("p.footnote", `These are the first ${MAX_JOBS} jobs.`),
     ]),
   ];
 }

@@ -11,7 +11,7 @@ import { clusterView } from "./cluster.js";
 /** @typedef {(access: Access) => Content} Draw */
 /** @typedef {{ id: string, title: string, iconName: IconName, load: () => Promise<Draw> }} View */
 
-/** A younger page does not reload itself, so that a missing file cannot make it spin. */
+/** The minimum time between automatic reloads, so that a missing file cannot cause a reload loop. */
 const MIN_RELOAD_AGE_MS = 5000;
 
 /** @type {View[]} */

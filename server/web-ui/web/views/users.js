@@ -25,7 +25,7 @@ export function usersView({ user }) {
         ? [users(accounts, user), roles(accounts)]
         : accounts.revision !== undefined &&
           empty("user", "There are no users", "Authentication needs the user root first.", "keystead user add root"),
-      accounts.isCut && h("p.footnote", `At most ${MAX_ACCOUNTS} users and as many roles are shown.`),
+      accounts.isTruncated && h("p.footnote", `At most ${MAX_ACCOUNTS} users and as many roles are shown.`),
     ]),
   ];
 }

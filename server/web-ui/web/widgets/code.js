@@ -46,7 +46,7 @@ export function valueBlock(entry, format) {
     cached(drawnValues, entry, format, () => {
       const text = Value.of(entry).as(format);
       const lines = text.slice(0, SHOWN.characters).replace(/\n$/, "").split("\n");
-      const isCut = text.length > SHOWN.characters || lines.length > SHOWN.valueLines;
+      const isTruncated = text.length > SHOWN.characters || lines.length > SHOWN.valueLines;
       const shown = lines.slice(0, SHOWN.valueLines).map((line) => h("span.line", coloured(line, format), "\n"));
       return h(
         "div",
@@ -55,12 +55,12 @@ export function valueBlock(entry, format) {
           { role: "region", "aria-label": "Value", tabindex: 0 },
           shown,
         ),
-        !isCut &&
+        !isTruncated &&
           format === "text" &&
           lines.length === 1 &&
           text.endsWith("\n") &&
           h("p.footnote", "The value ends with a line break."),
-        isCut && h("p.footnote", "This is the beginning of the value. Download it to see the rest."),
+        isTruncated && h("p.footnote", "This is the beginning of the value. Download it to see the rest."),
       );
     })
   );

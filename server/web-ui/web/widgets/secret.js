@@ -13,7 +13,7 @@ import { Value } from "../formats/value.js";
 let shownKey;
 
 /**
- * What stands in the place of these versions of a key. Undefined if they may be shown.
+ * The placeholder for these versions of a key. Undefined if they may be shown.
  * @param {[Entry, ...(Entry | undefined)[]]} versions
  */
 export function masked(versions) {

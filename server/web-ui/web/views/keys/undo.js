@@ -1,4 +1,4 @@
-// The dialog that takes a revision back. It says what it will do with each key, and does nothing if one changes meanwhile.
+// The dialog that reverts a revision. It previews the effect on each key, and does nothing if one changes meanwhile.
 
 import { failedAs } from "../../api/gateway.js";
 import { writeAllIfUnchanged } from "../../api/kv.js";

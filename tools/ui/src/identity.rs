@@ -5,17 +5,17 @@ use std::fs;
 use std::path::Path;
 
 use keystead_client::ConnectOptions;
-use keystead_web_ui::Lent;
+use keystead_web_ui::Identity;
 use x509_parser::pem::Pem;
 
 /// A password counts before a certificate, as it does for the cluster.
-pub(crate) fn describe(connect: &ConnectOptions) -> Option<Lent> {
+pub(crate) fn describe(connect: &ConnectOptions) -> Option<Identity> {
     if let Some(credentials) = &connect.credentials {
         let user = credentials.user.clone();
-        return Some(Lent::Password { user });
+        return Some(Identity::Password { user });
     }
     let user = common_name(&connect.tls.identity.as_ref()?.certificate);
-    Some(Lent::Certificate { user })
+    Some(Identity::Certificate { user })
 }
 
 /// The common name of the file's first certificate. Of several names, the cluster takes the last.

@@ -26,7 +26,7 @@ import { codeOf, VIEWS } from "./navigation.js";
 /** The readable ranges with which the views were last drawn. */
 let drawnRanges = "";
 
-export function page() {
+export function app() {
   if (session.challenge) return loginView();
   const access = follow("access", accessSource);
   const status = follow("status", statusSource);
