@@ -1,0 +1,255 @@
+"""Ports, members and relays for tests in Python. src/bin/keystead-testbed/main.rs describes the operations.
+
+The first call starts `keystead-testbed serve`, which removes everything when this process exits. Any thread may call.
+The module starts no thread, and a forked child cannot affect its parent's members and relays.
+"""
+
+import atexit
+import itertools
+import json
+import os
+import subprocess
+import threading
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Literal, Self
+
+# What a relay does with bytes. `hold` delivers them when it is open again. `discard` loses them, and the first bytes
+# after that break their connection. `refuse` closes existing and new connections.
+Link = Literal["open", "hold", "discard", "refuse"]
+# Bytes, with `None` for any byte.
+Pattern = Sequence[int | None]
+
+
+class _Connection:
+    """The process of the testbed. The waiting threads take turns reading its responses."""
+
+    def __init__(self) -> None:
+        target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).resolve().parents[2] / "target")
+        command = [os.environ.get("KEYSTEAD_TESTBED") or str(target / "debug/keystead-testbed"), "serve"]
+        # In a session of its own it outlives a Ctrl-C, and cleans up.
+        pipe = subprocess.PIPE
+        self._process = subprocess.Popen(command, bufsize=0, stdin=pipe, stdout=pipe, start_new_session=True)
+        assert self._process.stdin is not None
+        assert self._process.stdout is not None
+        self._input, self._output = self._process.stdin, self._process.stdout
+        self._ids = itertools.count()
+        self._responses: dict[int, dict[str, Any]] = {}
+        self._is_reading = False
+        self._changed = threading.Condition()
+        atexit.register(self._close)
+        os.register_at_fork(after_in_child=self._close)
+
+    @property
+    def is_closed(self) -> bool:
+        return self._input.closed
+
+    def call(self, op: str, **fields: object) -> Any:
+        if self.is_closed:
+            raise RuntimeError("the testbed has exited, or belongs to the parent process")
+        with self._changed:
+            number = next(self._ids)
+            self._input.write(json.dumps({"id": number, "op": op, **fields}, default=os.fspath).encode() + b"\n")
+            while number not in self._responses:
+                if self._is_reading:
+                    self._changed.wait()
+                else:
+                    self._read()
+            response = self._responses.pop(number)
+        if "error" in response:
+            raise RuntimeError(f"{op}: {response['error']}")
+        return response["result"]
+
+    def _read(self) -> None:
+        """Reads one response. Releases the lock meanwhile, so that other threads can send."""
+        self._is_reading = True
+        self._changed.release()
+        try:
+            line = self._output.readline()
+        finally:
+            self._changed.acquire()
+            self._is_reading = False
+            self._changed.notify_all()
+        if not line:
+            raise RuntimeError("the testbed has exited")
+        response = json.loads(line)
+        self._responses[response["id"]] = response
+
+    def _close(self) -> None:
+        self._input.close()
+        # In a forked child this returns at once.
+        self._process.wait()
+        self._output.close()
+
+
+# By process id, so that a forked child gets its own.
+_connections: dict[int, _Connection] = {}
+_locks: dict[int, threading.Lock] = {}
+
+
+def _connect() -> _Connection:
+    pid = os.getpid()
+    with _locks.setdefault(pid, threading.Lock()):
+        if pid not in _connections:
+            _connections[pid] = _Connection()
+        return _connections[pid]
+
+
+def free_port(count: int = 1) -> int:
+    """Reserves up to 15 consecutive ports of 127.0.0.1 until this process exits, and returns the first."""
+    return int(_connect().call("ports", count=count))
+
+
+class _Resource:
+    """Exists until it is closed, its `with` block ends, or this process exits."""
+
+    def __init__(self, handle: int) -> None:
+        self._connection, self._handle = _connect(), handle
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        if not self._connection.is_closed:
+            self._call("close")
+
+    def _call(self, op: str, **fields: object) -> Any:
+        return self._connection.call(op, handle=self._handle, **fields)
+
+
+class Member(_Resource):
+    """A member of a `Cluster`. Changes of `binary`, `flags` and `environment` apply at its next start."""
+
+    def __init__(self, prepared: Mapping[str, Any]) -> None:
+        super().__init__(prepared["handle"])
+        self.name: str = prepared["name"]
+        self.endpoint: str = prepared["endpoint"]
+        self.peer_url: str = prepared["peer_url"]
+        self.data, self.log = Path(prepared["data"]), Path(prepared["log"])
+        # A binary whose name is not `etcd` gets the argument `serve`.
+        self.binary: str | Path | None = None
+        self.flags: list[str] = []
+        self.environment: dict[str, str] = {}
+        # Of the last start.
+        self.pid = 0
+
+    def start(self, *, wait: bool = True) -> None:
+        """Starts it on its existing data, unless it runs."""
+        self.pid = self._call("start", binary=self.binary, flags=self.flags, environment=self.environment)
+        if wait:
+            self.ready()
+
+    def ready(self) -> None:
+        """Waits until it serves a linearizable read. A standby and a member with TLS never do."""
+        self._call("ready")
+
+    def kill(self) -> None:
+        self._call("kill")
+
+    def pause(self) -> None:
+        self._call("pause")
+
+    def resume(self) -> None:
+        self._call("resume")
+
+    def poll(self) -> int | None:
+        """The exit code, negative for a signal, if it has exited by itself since its last start."""
+        code: int | None = self._call("poll")
+        return code
+
+
+class Cluster:
+    """Members of Keystead or etcd, named m1, m2... unless `members` has their names. `start` or `with` starts them."""
+
+    def __init__(
+        self,
+        members: int | Sequence[str] = 1,
+        *,
+        etcd: bool = False,
+        https: bool = False,
+        binary: str | Path | None = None,
+        flags: Sequence[str] = (),
+    ) -> None:
+        names = [f"m{number + 1}" for number in range(members)] if isinstance(members, int) else list(members)
+        self.members = [Member(one) for one in _connect().call("cluster", names=names, etcd=etcd, https=https)]
+        self.endpoints = [member.endpoint for member in self.members]
+        for member in self.members:
+            member.binary, member.flags = binary, list(flags)
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def start(self, *, wait: bool = True) -> None:
+        """Starts the members that do not run, and waits until all are ready."""
+        for member in self.members:
+            member.start(wait=False)
+        for member in self.members if wait else []:
+            member.ready()
+
+    def close(self) -> None:
+        for member in self.members:
+            member.close()
+
+
+class Deployment(_Resource):
+    """The running reference deployment: members from `keystead init`, with mTLS and authentication."""
+
+    def __init__(self, members: int = 3) -> None:
+        started = _connect().call("deployment", members=members)
+        super().__init__(started["handle"])
+        self.endpoints: list[str] = started["endpoints"]
+        self.directory = Path(started["directory"])
+        self.admin = self.directory / "admin"
+        # Its user may use the keys below `app/`.
+        self.profile = self.directory / "app"
+
+
+class Relay(_Resource):
+    """A TCP relay to `IP:PORT`, or to a URL that ends so. Its changes also affect open connections."""
+
+    def __init__(self, target: str) -> None:
+        started = _connect().call("relay", target=target.rpartition("/")[2])
+        super().__init__(started["handle"])
+        self.address: str = started["address"]
+        self.endpoint = f"http://{self.address}"
+
+    @property
+    def has_sprung(self) -> bool:
+        """Whether the trap has caught a request since the last call of `trap`."""
+        return bool(self._call("inspect")["has_sprung"])
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether it is open, not stalled, and holds no trapped connection."""
+        return bool(self._call("inspect")["is_healthy"])
+
+    def set(self, link: Link) -> None:
+        self._call("link", link=link)
+
+    def stall(self, stalled: bool = True) -> None:
+        """Holds back all bytes, whatever the link is. `stall(False)` lets later requests overtake a trapped one."""
+        self._call("stall", stalled=stalled)
+
+    def retarget(self, target: str) -> None:
+        """Breaks all connections, and forwards new ones to `target`."""
+        self._call("retarget", target=target.rpartition("/")[2])
+
+    def trap(
+        self, trap: Literal["request", "response"], patterns: Sequence[Pattern], unless: Sequence[Pattern] = ()
+    ) -> None:
+        """Stalls the relay at the next request with a position at which one of `patterns` begins and none of `unless`.
+
+        That request, or only its response, is held back until `heal`. Without patterns it disarms the trap.
+        """
+        self._call("trap", trap=trap, patterns=[*map(list, patterns)], unless=[*map(list, unless)])
+
+    def heal(self) -> None:
+        """Opens the link, ends a stall, disarms the trap and releases the trapped connections."""
+        self._call("heal")
