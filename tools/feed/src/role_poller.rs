@@ -89,6 +89,7 @@ impl RolePoller {
             return Err(responses.failure(known));
         };
         let mut endpoints = self.client.endpoints().to_vec();
+        endpoints.retain(|it| !responses.is_refused_by(it));
         for (endpoint, other, outdated) in responses.assessed(known) {
             if outdated.is_some() || !other.is_like(&status) {
                 endpoints.retain(|it| it != endpoint);
@@ -132,6 +133,17 @@ impl RolePoller {
         (!endpoints.is_empty()).then_some(endpoints)
     }
 
+    /// The endpoints that responded last time, if only with a refusal. A client stays connected to such an endpoint, so
+    /// it must not be given one of the wrong cluster.
+    pub fn responding(&self) -> Vec<String> {
+        let responses = self.responses.borrow();
+        let all = responses.0.iter();
+        let responding = all.filter(|(endpoint, it)| {
+            matches!(it, Some(Ok(_))) || responses.is_refused_by(endpoint)
+        });
+        responding.map(|(endpoint, _)| endpoint.clone()).collect()
+    }
+
     /// The first endpoint whose last call has failed, with the error.
     pub fn failure(&self) -> Option<(String, Error)> {
         let responses = self.responses.borrow();
@@ -168,7 +180,12 @@ impl Responses {
         self.0.iter().all(|(_, response)| response.is_some())
     }
 
-    /// The endpoints that have responded.
+    fn is_refused_by(&self, endpoint: &str) -> bool {
+        let mut own = self.0.iter().filter(|(it, _)| it == endpoint);
+        own.any(|(_, response)| matches!(response, Some(Err(error)) if is_refusal(error)))
+    }
+
+    /// The endpoints that have reported their role.
     fn assessed(&self, known: Option<&Timeline>) -> Vec<(&String, &RoleStatus, Option<Outdated>)> {
         let all = self.0.iter();
         let all = all.filter_map(|(endpoint, it)| Some((endpoint, it.as_ref()?.as_ref().ok()?)));
@@ -192,13 +209,15 @@ impl Responses {
             .0
             .iter()
             .filter_map(|(_, it)| it.as_ref()?.as_ref().err());
-        let is_refusal =
-            |it: &&Error| matches!(it.kind, Kind::Unauthenticated | Kind::PermissionDenied);
-        match errors.max_by_key(is_refusal) {
+        match errors.max_by_key(|it| is_refusal(it)) {
             Some(error) if outdated.is_empty() => error.clone().into(),
             _ => NoPrimary::Outdated(outdated),
         }
     }
+}
+
+fn is_refusal(error: &Error) -> bool {
+    matches!(error.kind, Kind::Unauthenticated | Kind::PermissionDenied)
 }
 
 fn reasons(outdated: &[(String, Outdated)]) -> String {

@@ -24,7 +24,7 @@ pub(crate) async fn run(member: &Member) {
     };
     loop {
         member.progress.lock().silent = poller.failure();
-        let responding = poller.matching(|_, _| true).unwrap_or_default();
+        let responding = poller.responding();
         let current = member.source.client();
         if let Some(wanted) = wanted(member, &poller)
             && let Some(endpoints) =

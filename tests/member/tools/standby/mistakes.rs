@@ -38,6 +38,24 @@ async fn a_standby_follows_neither_itself_nor_another_cluster() {
     put(&other.client(), "k", "still primary").await;
 }
 
+/// A standby that has not copied the users yet refuses the other standbys in the same way.
+#[tokio::test]
+async fn a_standby_finds_its_source_behind_an_endpoint_that_refuses_it() {
+    let (source, refusing) = (Site::keystead(1).await, Site::keystead(1).await);
+    let root = refusing.client();
+    root.add_user("root", "secret").await.expect("a user");
+    root.add_role("root").await.expect("a role");
+    root.grant_role("root", "root").await.expect("granted");
+    root.enable_auth().await.expect("enabled");
+    let standby = Site::prepare(Kind::Keystead, 1, &[]).await;
+    let mut standby = standby.expect("only etcd may be missing");
+    // Each start connects to a random endpoint first.
+    for _ in 0..4 {
+        standby.follow(&format!("{},{}", refusing.endpoints(), source.endpoints()));
+        standby.reached(put(&source.client(), "k", "v").await).await;
+    }
+}
+
 #[tokio::test]
 async fn a_cluster_with_data_of_its_own_does_not_become_a_standby() {
     let (source, mut used) = (Site::keystead(1).await, Site::keystead(1).await);
