@@ -7,7 +7,6 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
 
 use crate::command_error::DEFAULT_ENDPOINT;
-use crate::duration;
 
 /// The global options.
 #[derive(Args)]
@@ -85,16 +84,16 @@ pub struct GlobalOptions {
     #[arg(long, global = true, default_value = "true")]
     pub insecure_discovery: bool,
     /// Time limit for a command [default: 5s]. With this option, the command also waits for a server that is starting
-    #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
     pub command_timeout: Option<std::time::Duration>,
     /// Time limit for connecting to a member
-    #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "2s")]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "2s")]
     pub dial_timeout: std::time::Duration,
     /// Interval of pings on an idle connection
-    #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "6s")]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "6s")]
     pub keepalive_time: std::time::Duration,
     /// Time limit for the response to a ping
-    #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "3s")]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "3s")]
     pub keepalive_timeout: std::time::Duration,
     /// Accepted but ignored: the server's own limit applies
     #[arg(

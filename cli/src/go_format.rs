@@ -1,8 +1,7 @@
-//! Formats strings, durations and sizes as Go does, and parses Go's quoted strings. The output
+//! Formats strings and sizes as Go does, and parses Go's quoted strings. The output
 //! formats and the commands that read lines need this to match etcdctl.
 
 use std::str;
-use std::time::Duration;
 
 /// Formats like `%q`: in double quotes, with unprintable characters escaped.
 pub fn quote(bytes: &[u8]) -> String {
@@ -162,41 +161,6 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect()
 }
 
-/// Formats a duration as Go does: `1.234567ms`, `1m0.5s`.
-pub fn duration(duration: Duration) -> String {
-    let nanos = duration.as_nanos();
-    let (unit_nanos, unit) = match nanos {
-        0 => return "0s".to_owned(),
-        1..1_000 => (1, "ns"),
-        1_000..1_000_000 => (1_000, "µs"),
-        1_000_000..1_000_000_000 => (1_000_000, "ms"),
-        _ => (1_000_000_000, "s"),
-    };
-    let secs = duration.as_secs();
-    let hours = if secs >= 3600 {
-        format!("{}h", secs / 3600)
-    } else {
-        String::new()
-    };
-    let minutes = if secs >= 60 {
-        format!("{}m", secs / 60 % 60)
-    } else {
-        String::new()
-    };
-    let whole = if unit == "s" {
-        u128::from(secs % 60)
-    } else {
-        nanos / unit_nanos
-    };
-    let width = unit_nanos.ilog10() as usize;
-    let fraction = format!("{:0width$}", nanos % unit_nanos);
-    let fraction = match fraction.trim_end_matches('0') {
-        "" => String::new(),
-        digits => format!(".{digits}"),
-    };
-    format!("{hours}{minutes}{whole}{fraction}{unit}")
-}
-
 /// Formats a size as in etcdctl's tables: `20 kB`, `2.1 MB`.
 pub fn size(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
@@ -294,21 +258,6 @@ mod tests {
             split_words(b"put k\xff"),
             Some(vec![b"put".to_vec(), b"k\xff".to_vec()])
         );
-    }
-
-    #[test]
-    fn durations_are_formatted_as_in_go() {
-        for (nanos, text) in [
-            (0, "0s"),
-            (7, "7ns"),
-            (1_500, "1.5µs"),
-            (1_234_567, "1.234567ms"),
-            (2_000_000_000, "2s"),
-            (60_500_000_000, "1m0.5s"),
-            (3_600_000_000_000, "1h0m0s"),
-        ] {
-            assert_eq!(duration(Duration::from_nanos(nanos)), text);
-        }
     }
 
     #[test]

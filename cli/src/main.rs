@@ -9,7 +9,6 @@ mod command_groups;
 mod command_line;
 mod commands;
 mod context;
-mod duration;
 mod error_output;
 mod etcdutl;
 mod etcdutl_texts;

@@ -237,7 +237,6 @@ mod auth;
 mod backoff;
 mod cache;
 mod channel;
-mod classification;
 mod client;
 mod cluster;
 mod denial;
@@ -253,6 +252,7 @@ mod lock;
 mod maintenance;
 pub mod mutex;
 mod namespace;
+mod once_slots;
 mod options;
 mod platform;
 mod process;
@@ -261,15 +261,17 @@ mod recipes;
 mod registry;
 pub mod relay;
 mod session;
+mod session_state;
 #[cfg(all(test, unix))]
 mod simulation;
 mod status_codes;
 mod telemetry;
-#[doc(hidden)]
-pub mod text_file;
 mod time_limit;
+mod ttl;
 mod txn;
+mod wait_queue;
 mod watch;
+mod watcher;
 
 pub use auth::roles::{Access, Permission, Role, Roles};
 pub use auth::status::AuthStatus;
@@ -293,16 +295,17 @@ pub use job::status::{JobState, JobStatus};
 pub use job::tick::Tick;
 pub use key_range::KeyRange;
 pub use keystead_proto::mvccpb::KeyValue;
+#[doc(hidden)]
+pub use keystead_tls::text_file;
 pub use kv::compact::Compact;
 pub use kv::delete::{Delete, DeleteResult};
 pub use kv::put::{Put, PutResult};
 pub use kv::range::{Order, Range, RangeResult, Sort, SortBy};
 pub use kv::scan::{Scan, Scanner};
-pub use kv::swap::{Change, Expected, Swap, Swapped};
-pub use kv::update::Updater;
 pub use lease::grant::{Grant, Granted};
 pub use lease::keep_alive::KeptAlive;
 pub use lease::list::Leases;
+pub use lease::session::Session;
 pub use lease::time_to_live::TimeToLive;
 pub use lock::guard::Guard;
 pub use lock::handover::Handover;
@@ -338,8 +341,7 @@ pub use registry::resolver::{Resolve, Resolver};
 pub use registry::services::Service;
 pub use registry::state::RegistrationState;
 pub use serde_json;
-pub use session::Session;
-pub use session::state::{Loss, SessionState};
+pub use session_state::{Loss, SessionState};
 pub use telemetry::{
     Attempt, Call, ConnectionChange, ConnectionEvent, Failed, SessionChange, Telemetry,
     TelemetrySink, WatchChange, WatchEvent,
@@ -347,7 +349,9 @@ pub use telemetry::{
 pub use txn::compare::{Compare, Operand, Relation};
 pub use txn::once::{Once, OnceResult};
 pub use txn::stm::{Isolation, Stm, StmRuns};
+pub use txn::swap::{Change, Expected, Swap, Swapped};
+pub use txn::update::Updater;
 pub use txn::{Op, OpResult, Txn, TxnResult};
 pub use watch::notice::{Event, EventKind, Lag, Notice, ResetCause};
-pub use watch::watcher::Watcher;
 pub use watch::{OnGap, Watch};
+pub use watcher::Watcher;

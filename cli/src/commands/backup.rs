@@ -20,8 +20,8 @@ use crate::global_options::GlobalOptions;
 use crate::moment::{self, Moment};
 use crate::output::Printer;
 use crate::output::answer::Answer;
+use crate::service_log;
 use crate::terminal::report;
-use crate::{duration, service_log};
 
 /// A restored state that is known only for a time this much before the wanted one is worth a warning.
 const TIME_TOLERANCE: Duration = Duration::from_secs(5);
@@ -280,7 +280,7 @@ fn warn(problems: &[Problem]) {
 }
 
 fn positive(text: &str) -> Result<Duration, String> {
-    let duration = Some(duration::parse_with_days(text)?).filter(|it| !it.is_zero());
+    let duration = Some(keystead_duration::parse_with_days(text)?).filter(|it| !it.is_zero());
     duration.ok_or_else(|| "the duration must be above zero".to_owned())
 }
 

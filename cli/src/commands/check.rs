@@ -15,7 +15,6 @@ use tokio::time::{Instant, interval, sleep_until};
 use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::duration;
 
 /// The length of the keys after the prefix.
 const KEY_BYTES: usize = 256;
@@ -41,7 +40,7 @@ Example: keystead check perf --load m --auto-compact")]
         #[arg(long, default_value = "/etcdctl-check-perf/")]
         prefix: String,
         /// Duration of the test
-        #[arg(long, value_parser = duration::parse, default_value = "60s")]
+        #[arg(long, value_parser = keystead_duration::parse, default_value = "60s")]
         duration: Duration,
         /// Compact the history after the test
         #[arg(long)]

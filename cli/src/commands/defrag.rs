@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
-use crate::go_format::{duration, size};
+use crate::go_format::size;
 use crate::terminal::{escape, report};
 
 /// How often the spinner moves.
@@ -42,7 +42,7 @@ impl Defrag {
             let spinner = spinner(&endpoint);
             let began = Instant::now();
             let done = client.defragment().await;
-            let took = duration(began.elapsed());
+            let took = keystead_duration::format(began.elapsed());
             spinner.finish_and_clear();
             match done {
                 Ok(_) => {

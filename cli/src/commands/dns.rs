@@ -12,7 +12,7 @@ use keystead_nameserver::{Domain, Error, Nameserver, Options};
 use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::{duration, service_log};
+use crate::service_log;
 
 /// Serves the service registry over DNS and as Prometheus service discovery
 #[derive(Args)]
@@ -30,7 +30,7 @@ pub struct Dns {
     #[arg(long, default_value = "keystead")]
     domain: Domain,
     /// TTL of the DNS records, in whole seconds
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0s")]
+    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "0s")]
     ttl: Duration,
     /// Maximum number of addresses in an A or AAAA response. Use 1 to balance clients that sort addresses, as glibc does
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]

@@ -9,7 +9,6 @@ use keystead_setup::{
 };
 
 use crate::command_error::Result;
-use crate::duration;
 use crate::output::Printer;
 use crate::terminal::report;
 
@@ -65,8 +64,8 @@ impl Init {
 /// # Errors
 /// The text is not a duration, or is out of range.
 pub fn validity(text: &str) -> Result<Duration, String> {
-    let validity =
-        duration::parse_with_days(text).map_err(|why| format!("{why}; write it like 365d"))?;
+    let validity = keystead_duration::parse_with_days(text)
+        .map_err(|why| format!("{why}; write it like 365d"))?;
     check_validity(validity).map_err(|error| error.to_string())
 }
 

@@ -14,8 +14,6 @@ use serde_json::json;
 use crate::child::{StopSignals, StopTiming, run_while_held};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
-use crate::duration;
-use crate::go_format;
 use crate::output::answer::Answer;
 use crate::output::coordination::text;
 
@@ -44,7 +42,7 @@ pub struct Lock {
     #[arg(long = "try")]
     no_wait: bool,
     /// Wait at most this long for the lock, then exit with 75
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse_with_days)]
+    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse_with_days)]
     timeout: Option<Duration>,
     /// Show who holds the locks whose names begin with NAME, and who waits for them
     #[arg(long)]
@@ -53,7 +51,7 @@ pub struct Lock {
     #[arg(long, conflicts_with_all = ["list", "no_wait", "timeout", "ttl"])]
     release: bool,
     /// The holder's time to stop [default: a fifth of --ttl; with --release, twice the holder's TTL]
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse_with_days)]
+    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse_with_days)]
     grace: Option<Duration>,
 }
 
@@ -153,7 +151,7 @@ async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Re
     let mut handovers = Vec::new();
     for holder in lock.clone().flat_map(|lock| &lock.holders) {
         if let Some(handover) = client.take_away(holder, grace).await? {
-            let time = go_format::duration(handover.grace());
+            let time = keystead_duration::format(handover.grace());
             let holder = text(describe(holder).as_bytes(), false);
             let fields = json!({"holder": holder, "grace_seconds": handover.grace().as_secs_f64()});
             printer.text_or_json(&format!("{holder} has {time} to let go"), &fields)?;

@@ -18,7 +18,6 @@ use crate::child::{
 };
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
-use crate::duration;
 use crate::moment;
 use crate::output::Format;
 use crate::output::answer::Answer;
@@ -65,7 +64,7 @@ pub struct Once {
     #[arg(long)]
     tick: bool,
     /// With --tick, the offset from those multiples at which the scheduler fires, such as 30m
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse_with_days, requires = "tick")]
+    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse_with_days, requires = "tick")]
     offset: Option<Duration>,
     /// Run once for the tick at exactly this time, such as 2026-01-05T02:00:00Z, regardless of the current time
     #[arg(long, value_name = "TIME", value_parser = scheduled, conflicts_with = "offset")]
@@ -176,7 +175,7 @@ fn scheduled(text: &str) -> Result<SystemTime, &'static str> {
 }
 
 fn period(text: &str) -> Result<Duration, &'static str> {
-    let period = duration::parse_with_days(text).ok();
+    let period = keystead_duration::parse_with_days(text).ok();
     let period = period.filter(|period| period.as_secs() > 0);
     period.ok_or("expected a second or more, such as 30s, 10m, 1h30m or 7d")
 }

@@ -16,7 +16,7 @@ use crate::child::{StopSignals, check_installed};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::output::Format;
-use crate::{duration, service_log, terminal};
+use crate::{service_log, terminal};
 
 /// Far more than people write.
 const MAX_TEMPLATE_BYTES: u64 = 4 << 20;
@@ -42,7 +42,7 @@ pub struct TemplateCommand {
     #[arg(long)]
     once: bool,
     /// Render when nothing has changed for this long, or at the latest after four times as long
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "250ms")]
+    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "250ms")]
     settle: Duration,
     /// The file's permissions, such as 640 [default: its current permissions]
     #[arg(long, value_name = "OCTAL", value_parser = mode, requires = "file")]
@@ -148,7 +148,7 @@ fn mode(text: &str) -> Result<u32, &'static str> {
 }
 
 fn time_limit(text: &str) -> Result<Duration, String> {
-    match duration::parse(text)? {
+    match keystead_duration::parse(text)? {
         Duration::ZERO => Err("it must be more than 0".to_owned()),
         limit => Ok(limit),
     }

@@ -5,7 +5,6 @@ mod zones;
 
 use chrono::{DateTime, FixedOffset, Local, TimeDelta, TimeZone, Utc};
 
-use crate::duration;
 use fields::Fields;
 
 const FORMS: &str =
@@ -68,7 +67,7 @@ fn before<Zone: TimeZone>(now: &DateTime<Zone>, age: &str) -> Option<DateTime<Ut
             .replace(&format!("{unit}s"), unit)
             .replace(unit, &unit[..1]);
     }
-    let age = TimeDelta::from_std(duration::parse_with_days(&age).ok()?).ok()?;
+    let age = TimeDelta::from_std(keystead_duration::parse_with_days(&age).ok()?).ok()?;
     now.to_utc().checked_sub_signed(age)
 }
 

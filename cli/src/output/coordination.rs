@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Printer;
 use super::member_tables::Table;
-use crate::go_format::{duration, hex, quote};
+use crate::go_format::{hex, quote};
 
 /// What is printed for holders that do not say who they are, such as users of Go's packages.
 const UNKNOWN: &str = "unknown";
@@ -60,11 +60,10 @@ pub(super) fn job_rows(jobs: &[JobStatus], hex: bool) -> Table {
         let (state, took) = state(job);
         let mut row = vec![text(&job.name, hex), state, took];
         row.extend(process_cells(&job.process));
-        row.push(
-            job.cron
-                .as_ref()
-                .map_or_else(|| duration(job.every), |cron| text(cron.as_bytes(), false)),
-        );
+        row.push(job.cron.as_ref().map_or_else(
+            || keystead_duration::format(job.every),
+            |cron| text(cron.as_bytes(), false),
+        ));
         row.push(job.skipped.len().to_string());
         row
     });
@@ -113,7 +112,7 @@ pub fn job_line(job: &JobStatus, hex: bool) -> String {
     let name = text(&job.name, hex);
     let schedule = match &job.cron {
         Some(cron) => format!("cron {}", text(cron.as_bytes(), false)),
-        None => format!("every {}", duration(job.every)),
+        None => format!("every {}", keystead_duration::format(job.every)),
     };
     format!("{name}: {state}{took}; {program} ({pid}) on {host}, started {since}, {schedule}")
 }
@@ -132,7 +131,7 @@ fn state(job: &JobStatus) -> (String, String) {
                 0 => "succeeded".to_owned(),
                 code => format!("failed with {code}"),
             };
-            (state, duration(result.took))
+            (state, keystead_duration::format(result.took))
         }
     }
 }

@@ -7,7 +7,7 @@ use keystead_client::{Access, Event, EventKind, Header, KeyValue, OpResult};
 
 use super::answer::Answer;
 use super::{Printer, Written, simple};
-use crate::go_format::{duration, quote};
+use crate::go_format::quote;
 
 pub(super) fn write(
     out: &mut impl Write,
@@ -102,7 +102,11 @@ pub(super) fn write(
             for endpoint in *endpoints {
                 text(out, "Endpoint", &endpoint.endpoint)?;
                 writeln!(out, "\"Health\" : {}", endpoint.error.is_none())?;
-                writeln!(out, "\"Took\" : {}", duration(endpoint.took))?;
+                writeln!(
+                    out,
+                    "\"Took\" : {}",
+                    keystead_duration::format(endpoint.took)
+                )?;
                 let error = endpoint.error.as_deref().unwrap_or_default();
                 writeln!(out, "\"Error\" : {error}\n")?;
             }

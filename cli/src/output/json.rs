@@ -14,7 +14,6 @@ use serde::Serialize;
 
 use super::answer::{Answer, Changes, Health};
 use super::{Printer, Written, backup, coordination, history, registry, standby};
-use crate::go_format::duration;
 
 pub(super) fn write(
     out: &mut impl Write,
@@ -323,7 +322,7 @@ fn health(health: &Health) -> String {
     object([
         always("endpoint", &health.endpoint),
         always("health", health.error.is_none()),
-        always("took", duration(health.took)),
+        always("took", keystead_duration::format(health.took)),
         health
             .error
             .as_ref()

@@ -5,7 +5,7 @@ use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
 
 use super::answer::Health;
-use crate::go_format::{duration, size};
+use crate::go_format::size;
 
 /// Column names and rows. Each row has one cell per column.
 pub(super) struct Table {
@@ -47,7 +47,7 @@ pub(super) fn health(endpoints: &[Health]) -> Table {
         vec![
             endpoint.endpoint.clone(),
             endpoint.error.is_none().to_string(),
-            duration(endpoint.took),
+            keystead_duration::format(endpoint.took),
             endpoint.error.clone().unwrap_or_default(),
         ]
     });

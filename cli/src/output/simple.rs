@@ -14,7 +14,7 @@ use super::answer::{Answer, Changes, Health};
 use super::{
     Printer, Written, backup, coordination, history, member_tables, registry, standby, table,
 };
-use crate::go_format::{duration, hex, quote};
+use crate::go_format::{hex, quote};
 use crate::terminal::{Output, escape};
 
 const KEY: Style = AnsiColor::Cyan.on_default();
@@ -249,7 +249,7 @@ fn health(out: &mut Output, printer: &Printer, endpoints: &[Health]) -> io::Resu
             None => {
                 write!(out, "{endpoint} is ")?;
                 out.styled(printer.style(GOOD), b"healthy")?;
-                let took = duration(*took);
+                let took = keystead_duration::format(*took);
                 writeln!(out, ": successfully committed proposal: took = {took}")?;
             }
             Some(error) => anstream::eprintln!(

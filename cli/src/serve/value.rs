@@ -3,7 +3,6 @@
 
 use std::num::IntErrorKind;
 
-use crate::duration;
 use crate::serve::url;
 
 /// The type of a flag's value.
@@ -99,7 +98,7 @@ pub fn integer(text: &str) -> Result<i64, String> {
 /// # Errors
 /// `parse error`.
 pub fn duration(text: &str) -> Result<std::time::Duration, String> {
-    duration::parse(text).map_err(|_| "parse error".to_owned())
+    keystead_duration::parse(text).map_err(|_| "parse error".to_owned())
 }
 
 /// Parses digits after Go's prefixes `0x`, `0b`, `0o` and `0`. A single `_` may stand before any digit

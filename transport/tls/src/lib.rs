@@ -27,6 +27,8 @@ mod reload;
 mod revocation;
 mod roots;
 mod settings;
+#[doc(hidden)]
+pub mod text_file;
 mod validity;
 mod verifier;
 mod x509;

@@ -26,7 +26,6 @@ use crate::child::{
 };
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::duration;
 use crate::terminal::notice;
 use check_options::CheckOptions;
 use presence::{Presence, show_client_errors};
@@ -64,7 +63,7 @@ pub struct RegisterCommand {
     #[arg(long, value_name = "DURATION", value_parser = values::ttl, default_value = "10s")]
     ttl: Duration,
     /// How long to wait after deregistering the address [default: 5s with an application, otherwise 0]
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse)]
     drain: Option<Duration>,
     /// Register all services that this YAML file lists, instead of one
     #[arg(long, value_name = "FILE", conflicts_with_all = ["service", "program", "metadata", "tags", "ttl", "CheckOptions"])]

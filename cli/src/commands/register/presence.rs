@@ -12,7 +12,6 @@ use tracing_subscriber::prelude::*;
 
 use crate::command_error::CommandError;
 use crate::error_output::ErrorOutput;
-use crate::go_format;
 use crate::terminal::notice;
 
 /// The pause between attempts at the first registration. The client itself makes the later ones.
@@ -161,7 +160,7 @@ impl Presence {
             _ => wait,
         };
         if !left.is_zero() {
-            notice(&format!("draining for {}", go_format::duration(left)));
+            notice(&format!("draining for {}", keystead_duration::format(left)));
             sleep(left).await;
         }
     }

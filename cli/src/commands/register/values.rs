@@ -6,8 +6,6 @@ use keystead_client::host_name::BadName;
 use keystead_client::{BadAddress, Location};
 use serde_json::Value;
 
-use crate::duration;
-
 /// Why callers probably cannot reach an address.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Objection {
@@ -76,13 +74,16 @@ pub(super) fn metadata(metadata: Value) -> Result<Value, &'static str> {
 
 /// A plain number means seconds, as in `lock --ttl`.
 pub(super) fn ttl(text: &str) -> Result<Duration, &'static str> {
-    let ttl = duration::parse(text).or_else(|_| duration::parse(&format!("{text}s")));
+    let ttl =
+        keystead_duration::parse(text).or_else(|_| keystead_duration::parse(&format!("{text}s")));
     let ttl = ttl.ok().filter(|ttl| ttl.as_secs() > 0);
     ttl.ok_or("expected a second or more, such as 10s or 1m")
 }
 
 pub(super) fn time(text: &str) -> Result<Duration, &'static str> {
-    let time = duration::parse(text).ok().filter(|time| !time.is_zero());
+    let time = keystead_duration::parse(text)
+        .ok()
+        .filter(|time| !time.is_zero());
     time.ok_or("expected a time above 0 with its unit, such as 500ms or 2s")
 }
 

@@ -15,7 +15,6 @@ use keystead_proto::top::{LoadRequest, SpaceRequest, SpaceResponse};
 
 use crate::command_error::Result;
 use crate::context::{Context, bytes};
-use crate::duration;
 use crate::output::Printer;
 use crate::output::top::{Sample, Space};
 use crate::terminal::report;
@@ -53,7 +52,7 @@ pub struct Top {
     #[arg(long)]
     once: bool,
     /// Refresh interval of the view
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "2s")]
+    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "2s")]
     interval: Duration,
     #[command(subcommand)]
     action: Option<Action>,

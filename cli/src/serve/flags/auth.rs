@@ -11,7 +11,6 @@ use keystead_server::auth::{
 };
 use keystead_server::config::DEFAULT_TOKEN_TTL;
 
-use crate::duration;
 use crate::serve::flag::{Flag, derived, field, flag};
 use crate::serve::given::{Given, Refusal};
 use crate::serve::value::{self, Kind};
@@ -134,7 +133,7 @@ fn decompose(text: &str) -> Result<(&str, BTreeMap<&str, &str>), String> {
 fn jwt(options: &BTreeMap<&str, &str>) -> Result<Jwt, String> {
     let option = |name: &str| options.get(name).copied().filter(|value| !value.is_empty());
     let ttl = match option("ttl") {
-        Some(text) => duration::parse(text).map_err(|why| invalid(&why))?,
+        Some(text) => keystead_duration::parse(text).map_err(|why| invalid(&why))?,
         None => JWT_TTL,
     };
     let file = |name: &str| {

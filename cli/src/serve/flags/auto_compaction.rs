@@ -5,7 +5,6 @@ use std::time::Duration;
 use keystead_server::Config;
 use keystead_server::config::AutoCompaction;
 
-use crate::duration;
 use crate::serve::flag::{Flag, flag};
 use crate::serve::given::Given;
 use crate::serve::value::Kind;
@@ -36,7 +35,7 @@ pub fn of(given: &Given) -> Result<AutoCompaction, String> {
         "periodic" => {
             let kept = match retention.parse::<u64>() {
                 Ok(hours) => Duration::from_secs(hours.saturating_mul(3600)),
-                Err(_) => duration::parse(retention).map_err(unusable)?,
+                Err(_) => keystead_duration::parse(retention).map_err(unusable)?,
             };
             Ok(if kept.is_zero() {
                 AutoCompaction::Off
@@ -48,7 +47,7 @@ pub fn of(given: &Given) -> Result<AutoCompaction, String> {
             Ok(0) => Ok(AutoCompaction::Off),
             Ok(kept) if kept > 0 => Ok(AutoCompaction::Revision(kept)),
             // etcd takes the nanoseconds of a duration as revisions, so that nothing is compacted.
-            _ if duration::parse(retention).is_ok() => Ok(AutoCompaction::Off),
+            _ if keystead_duration::parse(retention).is_ok() => Ok(AutoCompaction::Off),
             _ => Err(unusable("not a number of revisions".to_owned())),
         },
         "" => Err("undefined auto-compaction-mode".to_owned()),

@@ -1,4 +1,5 @@
-//! Reads the text files that people edit, such as those of a profile, however their editor has saved them.
+//! Reads password files, profiles and other text files that people edit, however their editor has saved them. The
+//! client and the member's configuration both use it.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,4 +1,7 @@
-//! Parses Go's durations (`100ms`, `1h30m`, `1.5h`) for flags and options.
+//! Parses and formats durations in Go's syntax (`100ms`, `1h30m`, `1.5h`), for flags, options and files.
+//!
+//! No library matches Go: humantime accepts units that etcd refuses, such as `1w`, and go-parse-duration 0.1 has other
+//! error messages and panics on `1µs`.
 
 use std::time::Duration;
 
@@ -58,6 +61,41 @@ fn parse_units(text: &str, with_days: bool) -> Result<Duration, String> {
     Ok(Duration::from_nanos(total_nanos.round() as u64))
 }
 
+/// Formats a duration as Go does: `1.234567ms`, `1m0.5s`.
+pub fn format(duration: Duration) -> String {
+    let nanos = duration.as_nanos();
+    let (unit_nanos, unit) = match nanos {
+        0 => return "0s".to_owned(),
+        1..1_000 => (1, "ns"),
+        1_000..1_000_000 => (1_000, "µs"),
+        1_000_000..1_000_000_000 => (1_000_000, "ms"),
+        _ => (1_000_000_000, "s"),
+    };
+    let secs = duration.as_secs();
+    let hours = if secs >= 3600 {
+        format!("{}h", secs / 3600)
+    } else {
+        String::new()
+    };
+    let minutes = if secs >= 60 {
+        format!("{}m", secs / 60 % 60)
+    } else {
+        String::new()
+    };
+    let whole = if unit == "s" {
+        u128::from(secs % 60)
+    } else {
+        nanos / unit_nanos
+    };
+    let width = unit_nanos.ilog10() as usize;
+    let fraction = format!("{:0width$}", nanos % unit_nanos);
+    let fraction = match fraction.trim_end_matches('0') {
+        "" => String::new(),
+        digits => format!(".{digits}"),
+    };
+    format!("{hours}{minutes}{whole}{fraction}{unit}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -73,6 +111,21 @@ mod tests {
             ("1m0.5s", 60_500),
         ] {
             assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+    }
+
+    #[test]
+    fn durations_are_formatted_as_in_go() {
+        for (nanos, text) in [
+            (0, "0s"),
+            (7, "7ns"),
+            (1_500, "1.5µs"),
+            (1_234_567, "1.234567ms"),
+            (2_000_000_000, "2s"),
+            (60_500_000_000, "1m0.5s"),
+            (3_600_000_000_000, "1h0m0s"),
+        ] {
+            assert_eq!(format(Duration::from_nanos(nanos)), text);
         }
     }
 
