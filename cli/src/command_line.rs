@@ -142,7 +142,7 @@ enum Command {
 pub fn definition(program: &'static str) -> clap::Command {
     // If `serve` has an option with the name of a global one, giving it the same id makes it
     // replace the global one.
-    let serve = serve::args::command("serve").mut_args(|arg| {
+    let serve = keystead_config::command("serve").mut_args(|arg| {
         let id = arg.get_id().as_str().replace('-', "_");
         arg.id(id)
     });

@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn the_help_of_serve_fits_a_narrow_terminal() {
-        let mut serve = crate::serve::args::command("serve").term_width(60);
+        let mut serve = keystead_config::command("serve").term_width(60);
         let help = serve.render_help().to_string();
         // A single word cannot be wrapped, so only its beginning must fit.
         let too_wide = |line: &&str| line.rfind(' ').is_some_and(|last_space| last_space > 60);

@@ -27,7 +27,6 @@ mod serve;
 mod service_log;
 mod terminal;
 mod version;
-mod warning_rate;
 
 use std::ffi::OsString;
 use std::path::Path;

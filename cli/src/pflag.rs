@@ -3,8 +3,6 @@
 use clap::builder::Resettable;
 use clap::{Arg, ArgAction};
 
-use crate::serve;
-
 /// Makes options behave as in Go's pflag: the last one wins, switches may have a value, and values
 /// may begin with a dash. Global options also read their environment variables, unless those are
 /// empty.
@@ -54,7 +52,7 @@ fn switch(arg: Arg) -> Arg {
         .num_args(0..=1)
         .require_equals(true)
         .default_missing_value("true")
-        .value_parser(serve::value::switch)
+        .value_parser(keystead_config::parse_bool)
         .hide_possible_values(true)
         .value_name(SWITCH_VALUE)
 }

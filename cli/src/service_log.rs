@@ -2,12 +2,11 @@
 
 use std::io;
 
+use keystead_logging::WarningRate;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
-
-use crate::warning_rate::WarningRate;
 
 /// Starts the log of the crate `own`. Other crates write only warnings, because some have a line for every request.
 ///

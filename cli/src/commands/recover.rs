@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use keystead_config::read_config_file;
 use keystead_server::Config;
 use keystead_server::offline::{self, OfflineError};
 
 use crate::command_error::{CommandError, Exit, Result};
-use crate::serve::read_config_file;
 use crate::terminal::report;
 
 /// Makes a stopped member a cluster of its own after a permanent quorum loss

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use keystead_config::{parse_urls, read_config_file};
 use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
 use keystead_server::snapshot::{Progress, RestoreError, Restored};
 use keystead_server::{BootstrapError, Config, offline, snapshot};
@@ -18,7 +19,6 @@ use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::answer::Answer;
 use crate::progress_bar::{bytes_bar, with_bar};
-use crate::serve::{read_config_file, url};
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
 /// the first one.
@@ -324,7 +324,7 @@ impl NewMember {
     }
 
     fn config_from_flags(&self, program: &str) -> Result<Config> {
-        let urls = url::list(&self.initial_advertise_peer_urls);
+        let urls = parse_urls(&self.initial_advertise_peer_urls);
         let urls = urls.map_err(|message| CommandError::new(Exit::Error, message))?;
         // The default directory is that of the server which is called in the same way.
         let suffix = match program {

@@ -4,12 +4,11 @@
 use std::io::{self, Write as _};
 use std::path::{self, Path, PathBuf};
 
+use keystead_config::Given;
 use keystead_server::Config;
 use keystead_server::config::ClusterState;
 use keystead_server::config::{Encryption, ListenAddress};
 use keystead_server::tls::Settings;
-
-use super::given::Given;
 
 /// The flags that configure the log.
 const LOG_FLAGS: [&str; 4] = [
@@ -231,11 +230,14 @@ mod tests {
     use keystead_server::tls::KeyPair;
 
     use super::*;
-    use crate::serve::flags::TABLE;
-    use crate::serve::given::Origin;
+
+    fn parsed(args: &[&str]) -> Given {
+        let args = args.iter().map(|arg| (*arg).to_owned());
+        keystead_config::read("serve", args, std::iter::empty()).expect("known flags")
+    }
 
     fn in_terminal(config: &Config) -> Greeting {
-        let greeting = Greeting::of("keystead", &Given::new(TABLE), config, true);
+        let greeting = Greeting::of("keystead", &parsed(&[]), config, true);
         greeting.expect("a person is there")
     }
 
@@ -343,12 +345,11 @@ mod tests {
 
     #[test]
     fn programs_get_no_greeting_and_a_configured_log_stays_as_it_is() {
-        let (config, mut given) = (Config::default(), Given::new(TABLE));
+        let (config, given) = (Config::default(), parsed(&[]));
         assert!(Greeting::of("keystead", &given, &config, false).is_none());
         assert!(Greeting::of("etcd", &given, &config, true).is_none());
         assert!(in_terminal(&config).quiets_log);
-        let taken = given.take("log-level", "info", Origin::Flag);
-        assert_eq!(taken, Ok(true));
+        let given = parsed(&["--log-level=info"]);
         let greeting = Greeting::of("keystead", &given, &config, true);
         assert!(greeting.is_some_and(|greeting| !greeting.quiets_log));
     }

@@ -1,25 +1,9 @@
 //! `keystead serve`: parses the flags, runs a member and stops it on a signal. The exit codes are
 //! etcd's.
 
-mod addresses;
-pub mod args;
-mod config;
 pub mod container_health;
-#[cfg(test)]
-mod effect_tests;
-mod field;
-mod file;
-mod flag;
-mod flags;
-mod given;
 mod greeting;
-mod logging;
 mod notify;
-mod rotation;
-mod security_settings;
-pub mod url;
-pub mod value;
-mod yaml;
 
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
@@ -27,7 +11,10 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 
-use keystead_server::tls::redact;
+use keystead_client::{ConnectOptions, Credentials, Identity, Tls, split_endpoints};
+use keystead_config::{Given, REPORTED_VERSION, Refusal, STOP_WITH_STDIN, StandbySource, Unusable};
+use keystead_logging::Log;
+use keystead_server::tls::{KeyPair, redact};
 use keystead_server::{Config, RunningMember, StartError};
 use keystead_standby::SourceReplicator;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -35,12 +22,9 @@ use signal_hook::iterator::Signals;
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
+use crate::context::address;
 use crate::version;
-use args::Unusable;
-use flags::{REPORTED_VERSION, STOP_WITH_STDIN};
-use given::{Given, Refusal};
 use greeting::Greeting;
-use logging::Log;
 
 /// Runs a member with the given arguments. Returns when it has stopped.
 pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitCode {
@@ -48,7 +32,7 @@ pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitC
         let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         (text(name), text(value))
     });
-    let given = match args::read(program, words, environment) {
+    let given = match keystead_config::read(program, words, environment) {
         Ok(given) => given,
         Err(Unusable::Help(help)) => {
             // Printing fails only if the output is closed.
@@ -65,20 +49,6 @@ pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitC
         Ok(start) => run(start),
         Err(refusal) => refuse(program, &refusal),
     }
-}
-
-/// The member that `keystead serve --config-file` would start, for the commands that work on its data.
-///
-/// # Errors
-/// Why that member would not start.
-pub fn read_config_file(path: &str) -> Result<Config, String> {
-    if std::path::Path::new(path).is_dir() {
-        return Err(format!(
-            "{path} is a directory: pass the configuration file in it, such as keystead.yaml"
-        ));
-    }
-    let config = file::read(path).and_then(|given| config::build(&given, "keystead"));
-    config.map_err(|(Refusal::Usage(sentence) | Refusal::Invalid(sentence))| redact(&sentence))
 }
 
 /// The member to start.
@@ -99,8 +69,8 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
     } else {
         "keystead"
     };
-    let mut config = config::build(given, suffix)?;
-    let source = flags::standby::source(given)?;
+    let mut config = keystead_config::build(given, suffix)?;
+    let source = keystead_config::standby_source(given)?.map(connect_options);
     if let Some(tls) = source.as_ref().map(|source| source.tls.clone()) {
         let own = tls.identity.map(|identity| identity.certificate);
         config.replicator_certificates = own.into_iter().chain(tls.ca).collect();
@@ -123,7 +93,7 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
     }
     // Called as `etcd`, log in JSON by default: programs may read the log, even from a terminal.
     usual.format = (program == "etcd").then_some("json");
-    logging::start(&flags::logging::log(given, &usual)?)?;
+    keystead_logging::start(&keystead_config::log_options(given, &usual)?)?;
     keystead_server::abort_on_panic();
     if let Some(path) = &given.file {
         info!(
@@ -132,11 +102,34 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
              ignored if provided"
         );
     }
-    for warning in config::warnings(given, &start.config) {
+    for warning in keystead_config::warnings(given, &start.config) {
         warn!("{}", redact(&warning));
     }
     container_health::listen(&mut start.config);
     Ok(start)
+}
+
+/// The options of a standby's connection to its source.
+fn connect_options(source: StandbySource) -> ConnectOptions {
+    let StandbySource {
+        endpoints,
+        ca,
+        identity,
+        credentials,
+    } = source;
+    let tls = Tls {
+        ca,
+        identity: identity.map(|KeyPair { certificate, key }| Identity { certificate, key }),
+        ..Tls::default()
+    };
+    // As on the command line, TLS files also encrypt the endpoints that have no scheme.
+    let encrypted = tls != Tls::default();
+    let endpoints = split_endpoints(&endpoints).into_iter();
+    ConnectOptions {
+        tls,
+        credentials: credentials.map(|(user, password)| Credentials::new(user, password)),
+        ..ConnectOptions::new(endpoints.map(|name| address(&name, encrypted)))
+    }
 }
 
 /// Reports why no member was started: in a readable line on a terminal, otherwise in the log.
@@ -148,7 +141,7 @@ fn refuse(program: &str, refusal: &Refusal) -> ExitCode {
     let sentence = redact(sentence);
     if io::stderr().is_terminal() {
         eprintln!("\x1b[31m{program}:\x1b[0m {sentence}");
-    } else if code == 2 || logging::start(&Log::default()).is_err() {
+    } else if code == 2 || keystead_logging::start(&Log::default()).is_err() {
         eprintln!("{sentence}");
     } else {
         warn!(error = sentence, "failed to verify flags");

@@ -11,9 +11,9 @@ use keystead_server::auth::{
 };
 use keystead_server::config::DEFAULT_TOKEN_TTL;
 
-use crate::serve::flag::{Flag, derived, field, flag};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::{self, Kind};
+use crate::flag::{Flag, derived, field, flag};
+use crate::given::{Given, Refusal};
+use crate::value::{self, Kind};
 
 /// The default lifetime of a signed token.
 const JWT_TTL: Duration = Duration::from_secs(300);
@@ -157,10 +157,10 @@ fn invalid(why: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::given::Origin;
+    use crate::given::Origin;
 
     fn given(values: &[(&str, &str)]) -> Given {
-        let mut given = Given::new(crate::serve::flags::TABLE);
+        let mut given = Given::new(crate::flags::TABLE);
         for (name, text) in values {
             assert_eq!(given.take(name, text, Origin::Flag), Ok(true), "{name}");
         }
@@ -258,6 +258,6 @@ mod tests {
                 "{text}"
             );
         }
-        assert_eq!(bcrypt_cost(&Given::new(crate::serve::flags::TABLE)), Ok(10));
+        assert_eq!(bcrypt_cost(&Given::new(crate::flags::TABLE)), Ok(10));
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Number, Value};
 
-use crate::serve::value;
+use crate::value;
 
 /// The most `[` and `{` in a file. The parser's time grows with the square of their depth, and it
 /// checks the depth only afterwards. Their number bounds it without a parser of our own.

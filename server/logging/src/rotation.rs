@@ -1,6 +1,9 @@
 //! Rotates the log file with etcd's settings and file names (`--enable-log-rotation`,
 //! `--log-rotation-config-json`). A full file is renamed with the current time: `etcd.log` becomes
 //! `etcd-2026-12-18T17-49-46.586.log`. A thread compresses and removes old files.
+//!
+//! These are the names of lumberjack, which etcd uses. The crates file-rotate and logroller append a dot and a suffix to
+//! the file's name instead, so they would neither create nor remove such files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -21,7 +24,7 @@ use serde_json::Value;
 const TIME: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 const COMPRESSED: &str = ".gz";
 const MEGABYTE: u64 = 1 << 20;
-/// etcd's default size, also used for 0.
+/// etcd's default for the size at which the log file is rotated, also used for 0.
 pub const DEFAULT_MEGABYTES: u32 = 100;
 
 /// When to rotate the file, and which old files to keep. The fields have the names of etcd's JSON.

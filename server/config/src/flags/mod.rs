@@ -18,7 +18,7 @@ mod no_effect;
 pub mod standby;
 pub mod tls;
 
-use crate::serve::flag::{Group, Table};
+use crate::flag::{Group, Table};
 
 pub use keystead::{REPORTED_VERSION, STOP_WITH_STDIN};
 pub use member::{CONFIG_FILE, VERSION};

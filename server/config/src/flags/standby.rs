@@ -2,12 +2,11 @@
 
 use std::path::PathBuf;
 
-use keystead_client::{ConnectOptions, Credentials, Identity, Tls, split_endpoints};
+use keystead_server::tls::KeyPair;
 
-use crate::context::address;
-use crate::serve::flag::{Flag, flag};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::Kind;
+use crate::flag::{Flag, flag};
+use crate::given::{Given, Refusal};
+use crate::value::Kind;
 
 const SOURCE: &str = "standby-of";
 
@@ -51,11 +50,24 @@ pub const FLAGS: &[Flag] = &[
     ),
 ];
 
+/// The cluster that a standby follows. It holds a password, so only tests can print it.
+#[cfg_attr(test, derive(Debug))]
+pub struct StandbySource {
+    /// The client URLs, as the flag lists them.
+    pub endpoints: String,
+    /// The file with the CA certificates to trust.
+    pub ca: Option<PathBuf>,
+    /// This member's client certificate.
+    pub identity: Option<KeyPair>,
+    /// The user and the password.
+    pub credentials: Option<(String, String)>,
+}
+
 /// Returns how to reach the source, or None if the member has none.
 ///
 /// # Errors
 /// A message that names the flag and says what is missing. It never contains the password.
-pub fn source(given: &Given) -> Result<Option<ConnectOptions>, Refusal> {
+pub fn source(given: &Given) -> Result<Option<StandbySource>, Refusal> {
     let Some(urls) = given.text(SOURCE) else {
         return Ok(None);
     };
@@ -63,14 +75,11 @@ pub fn source(given: &Given) -> Result<Option<ConnectOptions>, Refusal> {
         let sentence = "--standby-of must not contain a user: use --standby-user";
         return Err(sentence.to_owned().into());
     }
-    let tls = tls(given)?;
-    // As on the command line, TLS files also encrypt the endpoints that have no scheme.
-    let encrypted = tls != Tls::default();
-    let endpoints = split_endpoints(urls).into_iter();
-    Ok(Some(ConnectOptions {
-        tls,
+    Ok(Some(StandbySource {
+        endpoints: urls.to_owned(),
+        ca: given.text("standby-cacert").map(PathBuf::from),
+        identity: identity(given)?,
         credentials: credentials(given)?,
-        ..ConnectOptions::new(endpoints.map(|name| address(&name, encrypted)))
     }))
 }
 
@@ -82,21 +91,16 @@ pub fn warnings(given: &Given) -> Vec<String> {
     given.unused(FLAGS.iter().map(|flag| flag.name), "without --standby-of")
 }
 
-fn tls(given: &Given) -> Result<Tls, String> {
+fn identity(given: &Given) -> Result<Option<KeyPair>, String> {
     let file = |name| given.text(name).map(PathBuf::from);
-    let identity = match (file("standby-cert"), file("standby-key")) {
-        (Some(certificate), Some(key)) => Some(Identity { certificate, key }),
-        (None, None) => None,
-        _ => return Err("both --standby-cert and --standby-key must be set".to_owned()),
-    };
-    Ok(Tls {
-        ca: file("standby-cacert"),
-        identity,
-        ..Tls::default()
-    })
+    match (file("standby-cert"), file("standby-key")) {
+        (Some(certificate), Some(key)) => Ok(Some(KeyPair { certificate, key })),
+        (None, None) => Ok(None),
+        _ => Err("both --standby-cert and --standby-key must be set".to_owned()),
+    }
 }
 
-fn credentials(given: &Given) -> Result<Option<Credentials>, String> {
+fn credentials(given: &Given) -> Result<Option<(String, String)>, String> {
     let (user, password) = match (given.text("standby-user"), given.text("standby-password")) {
         (None, None) => return Ok(None),
         (None, Some(_)) => return Err("--standby-password needs --standby-user".to_owned()),
@@ -105,5 +109,5 @@ fn credentials(given: &Given) -> Result<Option<Credentials>, String> {
             .split_once(':')
             .ok_or("--standby-user needs --standby-password, or the form name:password")?,
     };
-    Ok(Some(Credentials::new(user, password)))
+    Ok(Some((user.to_owned(), password.to_owned())))
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::serve::value::{self, Kind};
+use crate::value::{self, Kind};
 
 /// A field of the configuration.
 pub trait Field {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use keystead_server::Config;
 
 use super::gates::Gates;
-use crate::serve::flag::{Flag, derived, field, flag, renamed};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::{self, Kind};
+use crate::flag::{Flag, derived, field, flag, renamed};
+use crate::given::{Given, Refusal};
+use crate::value::{self, Kind};
 
 /// etcd's lower limit of `--watch-progress-notify-interval`. Shorter intervals are raised to it.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);

@@ -4,9 +4,9 @@ use keystead_server::config::DEFAULT_CLIENT_URL;
 use keystead_server::{Config, budget};
 
 use super::gates::Gates;
-use crate::serve::flag::{Flag, derived, field, flag};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::{self, Kind};
+use crate::flag::{Flag, derived, field, flag};
+use crate::given::{Given, Refusal};
+use crate::value::{self, Kind};
 
 /// Sets the etcd version that the member reports.
 pub const REPORTED_VERSION: &str = "reported-version";

@@ -6,11 +6,11 @@ use keystead_server::config::Encryption;
 use keystead_server::tls::{Allowed, CipherSuite, KeyPair, Protocols, Settings, Version};
 use keystead_server::{Config, SelfSigned};
 
-use crate::serve::addresses::{client_urls, urls};
-use crate::serve::flag::{Flag, derived, flag, renamed};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::url::Url;
-use crate::serve::value::{self, Kind};
+use crate::addresses::{client_urls, urls};
+use crate::flag::{Flag, derived, flag, renamed};
+use crate::given::{Given, Refusal};
+use crate::url::Url;
+use crate::value::{self, Kind};
 
 pub const FLAGS: &[Flag] = &[
     flag(
@@ -485,8 +485,8 @@ mod tests {
 
     fn built(words: &str) -> Result<Config, Refusal> {
         let words = words.split_whitespace().map(str::to_owned);
-        let given = crate::serve::args::read("serve", words, std::iter::empty());
-        crate::serve::config::build(&given.expect("known flags"), "keystead")
+        let given = crate::args::read("serve", words, std::iter::empty());
+        crate::config::build(&given.expect("known flags"), "keystead")
     }
 
     #[test]

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use super::no_effect::NO_BBOLT;
-use crate::serve::flag::{Flag, flag};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::{self, Kind};
+use crate::flag::{Flag, flag};
+use crate::given::{Given, Refusal};
+use crate::value::{self, Kind};
 
 /// The name of the flag.
 const FLAG: &str = "feature-gates";
@@ -232,8 +232,8 @@ impl Choices {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::flags::TABLE;
-    use crate::serve::given::Origin;
+    use crate::flags::TABLE;
+    use crate::given::Origin;
 
     /// Reads values of the flag, which are separated by spaces.
     fn read(texts: &str) -> Result<Gates, String> {
@@ -268,10 +268,10 @@ mod tests {
                 let mut given = Given::new(TABLE);
                 let taken = given.take(FLAG, &format!("{name}={on}"), Origin::Flag);
                 assert_eq!(taken, Ok(true));
-                let config = crate::serve::config::build(&given, "keystead");
+                let config = crate::config::build(&given, "keystead");
                 let warnings = config
                     .as_ref()
-                    .map(|config| crate::serve::config::warnings(&given, config));
+                    .map(|config| crate::config::warnings(&given, config));
                 let warned = warnings.is_ok_and(|all| all.iter().any(|it| it.contains(name)));
                 (format!("{config:?}"), warned)
             });

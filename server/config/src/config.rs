@@ -1,10 +1,12 @@
 //! Builds the validated [`Config`] from the flag values. It has no code for individual flags: it sets the fields
-//! that flags are bound to, and lets each file in `flags/` read the rest. Only `serve` calls it.
+//! that flags are bound to, and lets each file in `flags/` read the rest.
 
 use keystead_server::Config;
+use keystead_server::tls::redact;
 
-use crate::serve::flags::{self, TABLE};
-use crate::serve::given::{Given, Refusal};
+use crate::file;
+use crate::flags::{self, TABLE};
+use crate::given::{Given, Refusal};
 
 /// Builds the configuration. The default data directory is `<name>.<suffix>`.
 ///
@@ -30,6 +32,20 @@ pub fn build(given: &Given, suffix: &str) -> Result<Config, Refusal> {
     flags::keystead::apply(given, gates, &mut config)?;
     flags::clustering::apply(given, gates, &mut config)?;
     Ok(config)
+}
+
+/// The member that `keystead serve --config-file` would start, for the commands that work on its data.
+///
+/// # Errors
+/// Why that member would not start.
+pub fn read_config_file(path: &str) -> Result<Config, String> {
+    if std::path::Path::new(path).is_dir() {
+        return Err(format!(
+            "{path} is a directory: pass the configuration file in it, such as keystead.yaml"
+        ));
+    }
+    let config = file::read(path).and_then(|given| build(&given, "keystead"));
+    config.map_err(|(Refusal::Usage(sentence) | Refusal::Invalid(sentence))| redact(&sentence))
 }
 
 /// Returns a warning for each flag or gate that does nothing in `config`.
@@ -64,7 +80,7 @@ mod tests {
     fn built(words: &[&str]) -> Result<Config, Refusal> {
         let words = words.iter().map(|word| (*word).to_owned());
         build(
-            &crate::serve::args::read("serve", words, std::iter::empty()).expect("known flags"),
+            &crate::args::read("serve", words, std::iter::empty()).expect("known flags"),
             "keystead",
         )
     }

@@ -1,7 +1,7 @@
 //! The flags of etcd that are accepted but have no effect. Deployments often set them.
 
-use crate::serve::flag::{Flag, no_effect};
-use crate::serve::value::Kind;
+use crate::flag::{Flag, no_effect};
+use crate::value::Kind;
 
 pub const NO_BBOLT: &str = "the store is not bbolt";
 const NO_WAL_COUNT: &str =

@@ -7,12 +7,12 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use keystead_server::config::is_secret_flag;
 
-use crate::serve::file;
-use crate::serve::flag::Effect;
-use crate::serve::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
-use crate::serve::given::{self, Given, Origin, Refusal, variable};
-use crate::serve::security_settings::concerns_security;
-use crate::serve::value::{self, Kind};
+use crate::file;
+use crate::flag::Effect;
+use crate::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
+use crate::given::{self, Given, Origin, Refusal, variable};
+use crate::security_settings::concerns_security;
+use crate::value::{self, Kind};
 
 /// The reason why the arguments do not start a member.
 #[derive(Debug)]

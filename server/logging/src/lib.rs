@@ -1,5 +1,8 @@
-//! The log: JSON lines like those of etcd's logger zap, or readable lines on a terminal. `serve`
-//! starts it before anything else.
+//! A member's log: JSON lines like those of etcd's logger zap, or readable lines on a terminal. `keystead serve` calls
+//! [`start`] before anything else. `rotation` rotates the log file, and `rate_limit` drops repeated warnings.
+
+mod rate_limit;
+mod rotation;
 
 use std::fmt;
 use std::io::{IsTerminal, stderr, stdout};
@@ -18,7 +21,9 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
-use super::rotation::{RotatingFile, Settings};
+pub use rate_limit::WarningRate;
+pub use rotation::DEFAULT_MEGABYTES;
+use rotation::{RotatingFile, Settings};
 
 /// The options of the log.
 #[derive(Debug)]
@@ -79,7 +84,7 @@ pub fn start(log: &Log<'_>) -> Result<(), String> {
     let filter = Targets::new()
         .with_default(level)
         .with_target("openraft", library);
-    let rate = crate::warning_rate::WarningRate::start();
+    let rate = WarningRate::start();
     let rate = rate.map_err(|error| format!("cannot start a thread for the log: {error}"))?;
     tracing_subscriber::registry()
         .with(layers)
@@ -137,7 +142,7 @@ fn layer(
                 let file = RotatingFile::open(Path::new(path), settings.clone());
                 BoxMakeWriter::new(Mutex::new(file.map_err(unusable)?))
             } else {
-                let file = super::rotation::append_to(Path::new(path));
+                let file = rotation::append_to(Path::new(path));
                 BoxMakeWriter::new(Mutex::new(file.map_err(unusable)?))
             }
         }

@@ -5,8 +5,8 @@
 
 use keystead_server::Config;
 
-use crate::serve::field::Field;
-use crate::serve::value::Kind;
+use crate::field::Field;
+use crate::value::Kind;
 
 /// A flag of `serve`.
 #[derive(Debug)]

@@ -6,10 +6,10 @@ use keystead_server::Config;
 use keystead_server::config::{ClusterState, DEFAULT_CLIENT_URL, DEFAULT_PEER_URL};
 
 use super::gates::{self, Gates};
-use crate::serve::addresses::{advertised, urls};
-use crate::serve::flag::{Flag, derived, field, flag, renamed};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::Kind;
+use crate::addresses::{advertised, urls};
+use crate::flag::{Flag, derived, field, flag, renamed};
+use crate::given::{Given, Refusal};
+use crate::value::Kind;
 
 /// The help shows these before the flags of discovery, which replace the list of members.
 pub const INITIAL_MEMBERS: &[Flag] = &[

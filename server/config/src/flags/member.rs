@@ -8,10 +8,10 @@ use keystead_server::config::{
     DEFAULT_CLIENT_URL, DEFAULT_PEER_URL, DEFAULT_QUOTA_BYTES, Keepalive,
 };
 
-use crate::serve::addresses::{client_urls, listened, urls};
-use crate::serve::flag::{Flag, derived, field, flag};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::{self, Kind};
+use crate::addresses::{client_urls, listened, urls};
+use crate::flag::{Flag, derived, field, flag};
+use crate::given::{Given, Refusal};
+use crate::value::{self, Kind};
 
 /// Prints the version instead of starting a member.
 pub const VERSION: &str = "version";

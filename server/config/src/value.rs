@@ -3,7 +3,7 @@
 
 use std::num::IntErrorKind;
 
-use crate::serve::url;
+use crate::url;
 
 /// The type of a flag's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,9 +5,9 @@ use std::time::Duration;
 use keystead_server::Config;
 use keystead_server::config::AutoCompaction;
 
-use crate::serve::flag::{Flag, flag};
-use crate::serve::given::Given;
-use crate::serve::value::Kind;
+use crate::flag::{Flag, flag};
+use crate::given::Given;
+use crate::value::Kind;
 
 pub const FLAGS: &[Flag] = &[
     flag(
@@ -69,7 +69,7 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::given::Origin;
+    use crate::given::Origin;
 
     #[test]
     fn the_retention_is_in_hours_or_a_duration_or_revisions() {
@@ -88,7 +88,7 @@ mod tests {
             ("revision", "5m", AutoCompaction::Off),
             ("revision", "1000", AutoCompaction::Revision(1000)),
         ] {
-            let mut given = Given::new(crate::serve::flags::TABLE);
+            let mut given = Given::new(crate::flags::TABLE);
             for (name, text) in [
                 ("auto-compaction-mode", mode),
                 ("auto-compaction-retention", retention),

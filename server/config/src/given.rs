@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use keystead_client::text_file::read_secret;
+use keystead_server::tls::text_file::read_secret;
 
-use crate::serve::flag::{Effect, Table};
-use crate::serve::value::{self, Kind};
+use crate::flag::{Effect, Table};
+use crate::value::{self, Kind};
 
 /// The flag values, and warnings for the log.
 #[derive(Debug)]
@@ -19,13 +19,13 @@ pub struct Given {
     written: BTreeMap<&'static str, &'static str>,
     /// Warnings about flags without effect and unknown environment variables. They are logged once the log is
     /// set up.
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
     /// The keys of the configuration file that concern security and would have no effect, each with the reason.
-    pub ignored_security: Vec<(String, &'static str)>,
+    pub(crate) ignored_security: Vec<(String, &'static str)>,
     /// The configuration file, if all values come from one.
     pub file: Option<String>,
     /// Whether that file specifies that relative paths are resolved against its directory.
-    pub has_paths_from_file: bool,
+    pub(crate) has_paths_from_file: bool,
     /// Print the version instead of starting a member.
     pub version: bool,
 }
@@ -66,7 +66,7 @@ impl From<String> for Refusal {
 
 impl Given {
     /// Starts without values for the flags of `table`.
-    pub fn new(table: Table) -> Self {
+    pub(crate) fn new(table: Table) -> Self {
         Self {
             table,
             values: BTreeMap::new(),
@@ -85,7 +85,7 @@ impl Given {
     /// # Errors
     /// The value has the wrong type or asks for a missing feature, or the flag is already set under
     /// another name.
-    pub fn take(&mut self, name: &str, text: &str, origin: Origin) -> Result<bool, Refusal> {
+    pub(crate) fn take(&mut self, name: &str, text: &str, origin: Origin) -> Result<bool, Refusal> {
         let Some((written, flag)) = self.table.find(name) else {
             return Ok(false);
         };
@@ -120,7 +120,7 @@ impl Given {
     }
 
     /// Resolves the relative paths of certificates, keys and directories against `folder`.
-    pub fn resolve_paths(&mut self, folder: &Path) {
+    pub(crate) fn resolve_paths(&mut self, folder: &Path) {
         const ENDINGS: [&str; 5] = ["-file", "-dir", "-cacert", "-cert", "-key"];
         let flags = self.values.iter_mut();
         let paths = flags.filter(|(name, _)| ENDINGS.iter().any(|ending| name.ends_with(ending)));
@@ -135,7 +135,7 @@ impl Given {
     ///
     /// # Errors
     /// Both flags are set, or the file cannot be read. The message omits the value, which may be the password itself.
-    pub fn read_password_files(&mut self) -> Result<(), Refusal> {
+    pub(crate) fn read_password_files(&mut self) -> Result<(), Refusal> {
         for name in ["standby-password", "discovery-password"] {
             let Some(file) = self.text(&format!("{name}-file")) else {
                 continue;
@@ -157,18 +157,18 @@ impl Given {
     }
 
     /// Returns the value of a flag, if it is set and not empty.
-    pub fn text(&self, name: &str) -> Option<&str> {
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
         self.get(name).filter(|text| !text.is_empty())
     }
 
     /// Returns the value of a flag, or its default if it is not set.
-    pub fn get_or_default(&self, name: &str) -> String {
+    pub(crate) fn get_or_default(&self, name: &str) -> String {
         let text = self.get(name);
         text.map_or_else(|| self.default_text(name), str::to_owned)
     }
 
     /// Returns the value of a flag, or its default if it is not set or empty.
-    pub fn text_or_default(&self, name: &str) -> String {
+    pub(crate) fn text_or_default(&self, name: &str) -> String {
         let text = self.text(name);
         text.map_or_else(|| self.default_text(name), str::to_owned)
     }
@@ -178,7 +178,7 @@ impl Given {
     ///
     /// # Errors
     /// The first error of `read`, with the value and its source.
-    pub fn parse<T>(
+    pub(crate) fn parse<T>(
         &self,
         name: &str,
         mut read: impl FnMut(&str) -> Result<T, String>,
@@ -210,7 +210,11 @@ impl Given {
 
     /// Returns a warning for each of these flags that is set to a non-default value. `why` continues
     /// the sentence `--name has no effect`.
-    pub fn unused<'a>(&self, names: impl IntoIterator<Item = &'a str>, why: &str) -> Vec<String> {
+    pub(crate) fn unused<'a>(
+        &self,
+        names: impl IntoIterator<Item = &'a str>,
+        why: &str,
+    ) -> Vec<String> {
         let changed = names.into_iter().filter(|name| self.is_changed(name));
         changed
             .map(|name| format!("--{name} has no effect {why}"))
@@ -218,7 +222,7 @@ impl Given {
     }
 
     /// Whether a flag is set to something other than its default. Templates often write the default.
-    pub fn is_changed(&self, name: &str) -> bool {
+    pub(crate) fn is_changed(&self, name: &str) -> bool {
         let (Some(text), Some((_, flag))) = (self.text(name), self.table.find(name)) else {
             return false;
         };
@@ -230,7 +234,7 @@ impl Given {
     }
 
     /// Returns the default of a flag. Empty if it has none.
-    pub fn default_text(&self, name: &str) -> String {
+    pub(crate) fn default_text(&self, name: &str) -> String {
         let found = self.table.find(name);
         found.map_or_else(String::new, |(_, flag)| flag.default_text())
     }
@@ -280,7 +284,7 @@ fn unreadable(name: &str, kind: Kind, text: &str, origin: Origin, why: &str) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::flags::TABLE;
+    use crate::flags::TABLE;
 
     fn taken(name: &str, text: &str) -> Result<bool, Refusal> {
         Given::new(TABLE).take(name, text, Origin::Flag)

@@ -3,10 +3,10 @@
 use keystead_server::Config;
 use keystead_server::config::Traces;
 
-use crate::serve::addresses::{listened, urls};
-use crate::serve::flag::{Flag, flag, renamed};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::{self, Kind};
+use crate::addresses::{listened, urls};
+use crate::flag::{Flag, flag, renamed};
+use crate::given::{Given, Refusal};
+use crate::value::{self, Kind};
 
 const MILLION: i64 = 1_000_000;
 

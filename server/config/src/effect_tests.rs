@@ -1,10 +1,11 @@
 //! Checks that no flag is ignored silently. It sets every flag of the table, so it covers new ones
 //! without a change here, unless they need a special value or other flags.
 
+use keystead_logging::Log;
+
 use super::flag::{Effect, Flag};
 use super::flags::{self, CONFIG_FILE, STOP_WITH_STDIN, TABLE, VERSION};
 use super::given::{Given, Origin, Refusal};
-use super::logging::Log;
 use super::value::Kind;
 use super::{config, value};
 
@@ -75,11 +76,8 @@ fn outcome(settings: &str) -> Result<(String, String), Refusal> {
     let config = config::build(&given, "keystead")?;
     let log = flags::logging::log(&given, &Log::default())?;
     let source = flags::standby::source(&given)?;
-    // `Debug` hides the password.
-    let credentials = source.as_ref().and_then(|it| it.credentials.as_ref());
-    let password = credentials.map(|it| &it.password);
     let stops = given.switch(STOP_WITH_STDIN)?;
-    let started = format!("{config:?} {log:?} {source:?} {password:?} {stops}");
+    let started = format!("{config:?} {log:?} {source:?} {stops}");
     Ok((started, config::warnings(&given, &config).join("\n")))
 }
 

@@ -9,15 +9,15 @@ use std::fs::File;
 use std::io::Read;
 use std::path;
 
-use keystead_client::text_file::decode;
 use keystead_server::config::is_secret_flag;
+use keystead_server::tls::text_file::decode;
 use serde_json::{Map, Number, Value};
 
-use crate::serve::flags::{CONFIG_FILE, TABLE, VERSION};
-use crate::serve::given::{Given, Origin, Refusal};
-use crate::serve::security_settings::{concerns_security, line_of};
-use crate::serve::value::Kind;
-use crate::serve::yaml;
+use crate::flags::{CONFIG_FILE, TABLE, VERSION};
+use crate::given::{Given, Origin, Refusal};
+use crate::security_settings::{concerns_security, line_of};
+use crate::value::Kind;
+use crate::yaml;
 
 /// The largest file. etcd's sample, which explains every option, has 4 KiB.
 const MAX_FILE_BYTES: usize = 256 << 10;

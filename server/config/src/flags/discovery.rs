@@ -6,9 +6,9 @@ use keystead_server::Config;
 use keystead_server::config::{Discovery, Registry, RegistryEndpoint, SrvRecords};
 use keystead_server::tls::{Allowed, ConnectorSettings, KeyPair, Protocols, Trust};
 
-use crate::serve::flag::{Flag, flag};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::value::{self, Kind};
+use crate::flag::{Flag, flag};
+use crate::given::{Given, Refusal};
+use crate::value::{self, Kind};
 
 pub const FLAGS: &[Flag] = &[
     flag(
@@ -262,7 +262,7 @@ mod tests {
 
     fn read(words: &str) -> Result<Option<Discovery>, Refusal> {
         let words = words.split_whitespace().map(str::to_owned);
-        let given = crate::serve::args::read("serve", words, std::iter::empty());
+        let given = crate::args::read("serve", words, std::iter::empty());
         of(&given.expect("known flags"))
     }
 

@@ -2,10 +2,10 @@
 
 use keystead_server::Config;
 
-use crate::serve::flag::{Flag, flag};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::url::{self, Url};
-use crate::serve::value::Kind;
+use crate::flag::{Flag, flag};
+use crate::given::{Given, Refusal};
+use crate::url::{self, Url};
+use crate::value::Kind;
 
 pub const FLAGS: &[Flag] = &[
     flag(

@@ -1,13 +1,12 @@
 //! The flags about the log, and about the metrics and warnings for slow requests.
 
+use keystead_logging::{DEFAULT_MEGABYTES, Log};
 use keystead_server::Config;
 use keystead_server::config::WarnAfter;
 
-use crate::serve::flag::{Flag, derived, field, flag, renamed};
-use crate::serve::given::{Given, Refusal};
-use crate::serve::logging::Log;
-use crate::serve::rotation::DEFAULT_MEGABYTES;
-use crate::serve::value::Kind;
+use crate::flag::{Flag, derived, field, flag, renamed};
+use crate::given::{Given, Refusal};
+use crate::value::Kind;
 
 pub const FLAGS: &[Flag] = &[
     derived(

@@ -1,0 +1,32 @@
+//! A member's configuration, from etcd's flags, `ETCD_*` environment variables or YAML file.
+//!
+//! ```text
+//! arguments, environment, file ──read──► flag values ──build──► keystead_server::Config
+//! ```
+//!
+//! `flags/` declares every flag once, and the parsers and the help follow from that table. This crate prints nothing
+//! and starts nothing: `keystead serve` does.
+
+mod addresses;
+mod args;
+mod config;
+#[cfg(test)]
+mod effect_tests;
+mod field;
+mod file;
+mod flag;
+mod flags;
+mod given;
+mod security_settings;
+mod url;
+mod value;
+mod yaml;
+
+pub use args::{Unusable, command, read};
+pub use config::{build, read_config_file, warnings};
+pub use flags::logging::log as log_options;
+pub use flags::standby::{StandbySource, source as standby_source};
+pub use flags::{REPORTED_VERSION, STOP_WITH_STDIN};
+pub use given::{Given, Refusal};
+pub use url::{Url, list as parse_urls};
+pub use value::switch as parse_bool;
