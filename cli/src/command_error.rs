@@ -245,6 +245,19 @@ impl From<keystead_setup::Error> for CommandError {
     }
 }
 
+impl From<keystead_supervisor::Error> for CommandError {
+    fn from(error: keystead_supervisor::Error) -> CommandError {
+        use keystead_supervisor::{CANNOT_START, Error, NOT_FOUND};
+        let exit = match error {
+            Error::Io(error) => return error.into(),
+            Error::NoSuchFile(_) | Error::NotInPath(..) => Exit::Program(NOT_FOUND),
+            Error::NotExecutable(_) => Exit::Program(CANNOT_START),
+            Error::Spawn(..) => Exit::Error,
+        };
+        CommandError::new(exit, error.to_string())
+    }
+}
+
 impl From<io::Error> for CommandError {
     fn from(error: io::Error) -> CommandError {
         // The reader of the output has closed it, as `head` does. Print no error.

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 
 use clap::builder::Resettable;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use keystead_supervisor::exit_on_signal_as_pid_1;
 
-use crate::child::exit_on_signal_as_pid_1;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::completion::Completion;
 use crate::commands::hashkv::Hashkv;
@@ -109,6 +109,7 @@ pub fn run(args: &[OsString]) -> ExitCode {
         Command::Snapshot(Snapshot::Restore(restore)) => block_on(restore.run(NAME)),
         Command::Hashkv(hashkv) => printer().and_then(|printer| block_on(hashkv.run(printer))),
         Command::Defrag { data_dir } => exit_on_signal_as_pid_1()
+            .map_err(CommandError::from)
             .and_then(|()| defrag::of_stopped_member(&data_dir))
             .map(|size_bytes| log_defragmentation(&data_dir, size_bytes)),
         Command::Migrate { .. } => refuse_migration(),

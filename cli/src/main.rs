@@ -3,7 +3,6 @@
 //! etcdctl prints; called as `etcdutl`, it has the commands of that tool.
 
 mod abbreviations;
-mod child;
 mod command_error;
 mod command_groups;
 mod command_line;
@@ -21,7 +20,6 @@ mod option_order;
 mod output;
 mod past;
 mod pflag;
-mod program_output;
 mod progress_bar;
 mod serve;
 mod service_log;
@@ -31,6 +29,8 @@ mod version;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
+
+use keystead_supervisor::{WATCHDOG_NAME, run_watchdog};
 
 use command_error::{CommandError, Exit};
 
@@ -47,7 +47,7 @@ const PROXIES: [&str; 2] = ["grpc-proxy", "gateway"];
 fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     match args.split_first() {
-        Some((name, args)) if name == child::watchdog::NAME => child::watchdog::main(args),
+        Some((name, args)) if name == WATCHDOG_NAME => run_watchdog(args),
         _ => run(args),
     }
 }

@@ -11,8 +11,8 @@ use keystead_backup::{
     Storage, Target,
 };
 use keystead_server::{Config, snapshot};
+use keystead_supervisor::StopSignals;
 
-use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::snapshot::NewMember;
 use crate::context::Context;

@@ -9,10 +9,10 @@ use std::time::Duration;
 use clap::Subcommand;
 use indicatif::{ProgressBar, ProgressStyle};
 use keystead_client::{Client, Compact, Delete, KeyRange, Range};
+use keystead_supervisor::StopSignals;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep_until};
 
-use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_nameserver::{Domain, Error, Nameserver, Options};
+use keystead_supervisor::StopSignals;
 
-use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::service_log;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_client::{Election, Header, KeyRange, LeaderEvent, Range, RangeResult};
+use keystead_supervisor::StopSignals;
 
-use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::answer::Answer;

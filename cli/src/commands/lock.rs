@@ -9,13 +9,14 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use keystead_client::{KeyRange, Lock as ClientLock, LockClient, LockGuard, Range};
+use keystead_supervisor::{StopSignals, StopTiming, run_while_held};
 use serde_json::json;
 
-use crate::child::{StopSignals, StopTiming, run_while_held};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::answer::Answer;
 use crate::output::coordination::text;
+use crate::terminal::notice;
 
 /// By default a program may take this part of the TTL to stop. That leaves the client the time to replace a silent member,
 /// which it notices after two thirds of the TTL.
@@ -216,7 +217,7 @@ async fn run(
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(guard.key()))
         .env("ETCD_LOCK_REV", guard.fencing_token().to_string())
         .stdin(Stdio::null());
-    let ran = run_while_held(command, &**guard, timing, signals).await?;
+    let ran = run_while_held(command, &**guard, timing, signals, notice).await?;
     let status = ran.status.map_err(|loss| {
         let message = format!("the lock was lost, so the command was stopped: {loss}");
         CommandError::new(Exit::Error, message)

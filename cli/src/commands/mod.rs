@@ -46,7 +46,8 @@ pub mod undo;
 pub mod user;
 pub mod watch;
 
-use crate::child::exit_on_signal_as_pid_1;
+use keystead_supervisor::exit_on_signal_as_pid_1;
+
 use crate::command_error::{CommandError, Exit, Result};
 
 /// Runs a command on this thread.

@@ -11,19 +11,19 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Args, value_parser};
 use keystead_client::{Client, Cron, Job, JobRun, Kind, Tick};
+use keystead_supervisor::{
+    CANNOT_START, ProgramOutput, StopSignals, StopTiming, check_installed, run_while_held,
+    shell_code,
+};
 use tokio::time::sleep;
 
-use crate::child::{
-    CANNOT_START, StopSignals, StopTiming, check_installed, run_while_held, shell_code,
-};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::moment;
 use crate::output::Format;
 use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
-use crate::program_output::ProgramOutput;
-use crate::terminal::report;
+use crate::terminal::{notice, report};
 
 /// When another run may begin, the program gets a fifth of the TTL to stop, and at most this. Then it is killed.
 const MAX_GRACE: Duration = Duration::from_secs(5);
@@ -233,7 +233,7 @@ async fn execute(
 ) -> Result<Ending> {
     let output = ProgramOutput::of(&mut command)?;
     let timing = StopTiming::new(ttl, MAX_GRACE.min(ttl / 5));
-    let ran = run_while_held(command, run, timing, signals).await?;
+    let ran = run_while_held(command, run, timing, signals, notice).await?;
     let (output, failure) = output.finish(signals, ran.was_asked_to_stop).await;
     let mut ending = Ending {
         code: ran.status.map_or(Exit::Error.code(), shell_code),

@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use keystead_client::{Kind, RegistryEntry, Resolve, Resolver, Service};
+use keystead_supervisor::StopSignals;
 use tokio::time::timeout;
 
-use crate::child::StopSignals;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::Format;

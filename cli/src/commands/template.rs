@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_client::text_file;
+use keystead_supervisor::{StopSignals, check_installed};
 use keystead_template::{Error, Hook, Output, Template, render};
 use rustix::process::Signal;
 use tokio::sync::watch;
 
-use crate::child::{StopSignals, check_installed};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::output::Format;
@@ -126,7 +126,8 @@ async fn load_on_hangup(path: &Path, mut signals: StopSignals, templates: watch:
 
 /// Users of other tools give the whole command as one word.
 fn check_reload(program: &OsString) -> Result<()> {
-    check_installed(program).map_err(|error| match program.as_encoded_bytes().contains(&b' ') {
+    let checked = check_installed(program).map_err(CommandError::from);
+    checked.map_err(|error| match program.as_encoded_bytes().contains(&b' ') {
         true => error.map_message(|it| format!("{it}; pass each argument separately")),
         false => error,
     })

@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use keystead_client::{Check, Identity, Tls};
 use keystead_probes::{InvalidProbe, Probe};
+use keystead_register::values::{count, script, time};
+use keystead_register::{HealthCheck, Timing, combine};
 
-use super::checks::{Test, Timing, combine};
-use super::values::{count, script, time};
 use crate::command_error::{CommandError, Result};
 
 /// The health check. Options that are not given have the client's defaults.
@@ -63,15 +63,15 @@ impl CheckOptions {
     pub(super) fn into_check(self) -> Result<Option<Check>> {
         let probes = self.probes();
         let probes = probes.map_err(|error| CommandError::arguments(error.to_string()))?;
-        let urls = probes.into_iter().map(Test::Url);
-        let tests = urls.chain(self.check_command.into_iter().map(Test::Script));
+        let urls = probes.into_iter().map(HealthCheck::Url);
+        let checks = urls.chain(self.check_command.into_iter().map(HealthCheck::Script));
         let timing = Timing {
             interval: self.check_interval,
             timeout: self.check_timeout,
             failure_threshold: self.failure_threshold,
             success_threshold: self.success_threshold,
         };
-        Ok(combine(tests.collect(), timing))
+        Ok(combine(checks.collect(), timing))
     }
 
     fn probes(&self) -> Result<Vec<Probe>, InvalidProbe> {

@@ -1,34 +1,31 @@
 //! `register`: keeps an address in the registry while an application runs and its health check passes, or until
-//! `register` is stopped. The application does not depend on the cluster: it starts and keeps running while no member responds.
-//! `file` does the same for many addresses, without running an application.
+//! `register` is stopped. `--file` does the same for many addresses, without running an application.
 
 mod check_options;
-mod checks;
-mod file;
-mod presence;
-mod values;
 
 use std::ffi::{OsStr, OsString};
-use std::future::pending;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
-use std::pin::pin;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Args;
 use keystead_client::{Endpoint, Register};
-use rustix::process::Signal;
-use serde_json::Value;
-
-use crate::child::{
+use keystead_register::{Error, Registrar, file, supervise, values};
+use keystead_supervisor::{
     CANNOT_START, Role, StopSignals, Supervisor, check_installed, is_ignored, shell_code,
 };
+use rustix::process::Signal;
+use serde_json::Value;
+use tracing::Level;
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::prelude::*;
+
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
+use crate::error_output::ErrorOutput;
 use crate::terminal::notice;
 use check_options::CheckOptions;
-use presence::{Presence, show_client_errors};
 
 /// Resolvers learn of a change at once, and proxies that ask DNS within a few seconds. The program keeps half of the ten
 /// seconds that `docker stop` allows.
@@ -84,9 +81,10 @@ impl RegisterCommand {
         }
         show_client_errors();
         let (service, address) = match (self.file, self.service.zip(self.address)) {
-            (Some(path), _) if self.validate => return file::validate(&context, path).await,
+            (Some(path), _) if self.validate => return validate(&context, path).await,
             (Some(path), _) => {
-                return file::run(&context, path, self.drain.unwrap_or_default()).await;
+                let drain = self.drain.unwrap_or_default();
+                return Ok(file::run(context.client.clone(), path, drain, notice).await?);
             }
             (None, instance) => instance.expect("clap requires both without --file"),
         };
@@ -104,7 +102,8 @@ impl RegisterCommand {
             ttl: self.ttl,
             ..Register::new(service, endpoint)
         };
-        let presence = Presence::new(context.client_for(self.program.first())?, register, check);
+        let client = context.client_for(self.program.first())?;
+        let registrar = Registrar::new(client, register, check, notice);
         let mut signals = StopSignals::listen()?;
         if self.program.is_empty() && !is_ignored(Signal::HUP) {
             signals.include_hangup()?;
@@ -113,8 +112,30 @@ impl RegisterCommand {
             [] => (None, Duration::ZERO),
             [name, arguments @ ..] => (Some(start(name, arguments)?), DEFAULT_DRAIN),
         };
-        supervise(presence, program, signals, self.drain.unwrap_or(drain)).await
+        let drain = self.drain.unwrap_or(drain);
+        match shell_code(supervise(registrar, program, signals, drain).await?) {
+            0 => Ok(()),
+            // The program has reported its own error.
+            code => Err(CommandError::new(Exit::Program(code), "")),
+        }
     }
+}
+
+async fn validate(context: &Context, path: PathBuf) -> Result<()> {
+    let count = file::validate(path.clone()).await?;
+    let line = format!("{} is valid: {count} listed", path.display());
+    let json = serde_json::json!({ "endpoints": count });
+    context.printer.text_or_json(&line, &json)
+}
+
+/// Shows the client's warnings that carry an error, such as a refused write. The others repeat a change of the state.
+fn show_client_errors() {
+    let has_error =
+        filter_fn(|event| *event.level() <= Level::WARN && event.fields().field("error").is_some());
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| ErrorOutput);
+    let lines = lines.without_time().with_ansi(false).with_filter(has_error);
+    // This fails if --debug shows the whole log already.
+    let _ = tracing_subscriber::registry().with(lines).try_init();
 }
 
 /// Starts the program. The exit code of a failure is a shell's.
@@ -126,64 +147,8 @@ fn start(name: &OsStr, arguments: &[OsString]) -> Result<Supervisor> {
     if io::stdin().is_terminal() {
         command.stdin(Stdio::null());
     }
-    let started = Supervisor::start(command, Role::Server);
-    started.map_err(|error| error.exit(Exit::Program(CANNOT_START)))
-}
-
-/// Runs until a signal arrives, the program ends or the cluster refuses the address. Then it ends the other two.
-async fn supervise(
-    mut presence: Presence,
-    mut program: Option<Supervisor>,
-    mut signals: StopSignals,
-    drain: Duration,
-) -> Result<()> {
-    let stop = tokio::select! {
-        signal = signals.next_signal() => Ok(Some(signal)),
-        ended = ended(&mut program) => ended.map(|_| None),
-        refusal = presence.keep() => Err(refusal),
-    };
-    if let Ok(Some(_)) = stop {
-        // Only a second Ctrl-C shortens the wait, because `timeout` and others send SIGTERM twice.
-        tokio::select! {
-            () = presence.drain(drain) => {}
-            () = signals.interrupted() => {}
-            _ = ended(&mut program) => {}
-        }
-    }
-    let signal = stop.as_ref().ok().copied().flatten();
-    let status = match &mut program {
-        // The workers of a program that has crashed may take a while, and callers must not find them meanwhile.
-        Some(program) if matches!(stop, Ok(None)) => {
-            let mut finished = pin!(program.finish(&mut signals));
-            tokio::select! {
-                status = &mut finished => status,
-                () = presence.drain(Duration::ZERO) => finished.await,
-            }
-        }
-        Some(program) => {
-            program.ask_to_stop(signal.unwrap_or(Signal::TERM));
-            program.finish(&mut signals).await
-        }
-        None => Ok(ExitStatus::default()),
-    };
-    tokio::select! {
-        () = presence.leave() => {}
-        () = signals.interrupted() => {}
-    }
-    stop?;
-    match shell_code(status?) {
-        0 => Ok(()),
-        // The program has reported its own error.
-        code => Err(CommandError::new(Exit::Program(code), "")),
-    }
-}
-
-/// Waits for the end of the program, and for ever if there is none.
-async fn ended(program: &mut Option<Supervisor>) -> Result<ExitStatus> {
-    match program {
-        Some(program) => program.ended().await,
-        None => pending().await,
-    }
+    let started = Supervisor::start(command, Role::Server, notice);
+    started.map_err(|error| CommandError::from(error).exit(Exit::Program(CANNOT_START)))
 }
 
 fn address(text: &str) -> Result<String, String> {
@@ -198,4 +163,14 @@ fn metadata(text: &str) -> Result<Value, String> {
         format!(r#"expected JSON, such as '{{"zone": "a"}}' with both kinds of quotes: {error}"#)
     })?;
     Ok(values::metadata(metadata)?)
+}
+
+impl From<Error> for CommandError {
+    fn from(error: Error) -> CommandError {
+        match error {
+            Error::Cluster(error) => error.into(),
+            Error::File(message) => CommandError::new(Exit::Error, message),
+            Error::Io(error) => error.into(),
+        }
+    }
 }

@@ -11,9 +11,9 @@ use std::time::Duration;
 use keystead_client::{Guard, JobRun, Loss, SessionState};
 use tokio::time::{sleep, timeout};
 
+use super::error::Error;
 use super::signals::StopSignals;
 use super::supervisor::{Role, Supervisor};
-use crate::command_error::Result;
 
 /// The longest margin. It allows for clocks that run at different speeds, and for the time that SIGKILL takes.
 const MAX_MARGIN: Duration = Duration::from_millis(500);
@@ -22,13 +22,16 @@ const MAX_MARGIN: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What a program needs in order to run: a lock, or the run of a job.
-pub trait Hold {
+pub trait LeaseGuard {
+    /// The state of its session.
     fn state(&self) -> SessionState;
-    async fn lost(&self) -> Loss;
+    /// Waits until it is lost.
+    fn lost(&self) -> impl Future<Output = Loss>;
+    /// How long it certainly remains held.
     fn time_left(&self) -> Duration;
 }
 
-impl Hold for Guard {
+impl LeaseGuard for Guard {
     fn state(&self) -> SessionState {
         Guard::state(self)
     }
@@ -42,7 +45,7 @@ impl Hold for Guard {
     }
 }
 
-impl Hold for JobRun {
+impl LeaseGuard for JobRun {
     fn state(&self) -> SessionState {
         JobRun::state(self)
     }
@@ -72,28 +75,29 @@ impl StopTiming {
 }
 
 /// How a program has ended.
-pub struct Ran {
+pub struct RunResult {
     /// The program's status, or the loss for which it was stopped.
     pub status: Result<ExitStatus, Loss>,
     /// A signal or a loss has asked it to stop.
     pub was_asked_to_stop: bool,
 }
 
-/// Runs a program until its whole process group has ended.
+/// Runs a program until its whole process group has ended. `notify` is as in [`Supervisor::start`].
 ///
 /// # Errors
 /// It could not be started, or the system cannot tell how it ended.
 pub async fn run_while_held(
     command: Command,
-    hold: &impl Hold,
+    guard: &impl LeaseGuard,
     StopTiming { grace, margin }: StopTiming,
     signals: &mut StopSignals,
-) -> Result<Ran> {
-    let mut program = Supervisor::start(command, Role::Work { grace })?;
+    notify: fn(&str),
+) -> Result<RunResult, Error> {
+    let mut program = Supervisor::start(command, Role::Work { grace }, notify)?;
     let status = tokio::select! {
         biased;
-        loss = hold.lost() => Err(loss),
-        () = until_left(hold, grace + margin) => Err(hold.state().loss().unwrap_or(Loss::Expired)),
+        loss = guard.lost() => Err(loss),
+        () = until_left(guard, grace + margin) => Err(guard.state().loss().unwrap_or(Loss::Expired)),
         status = program.finish(signals) => Ok(status?),
     };
     if status.is_err() {
@@ -102,33 +106,33 @@ pub async fn run_while_held(
             status = program.finish(signals) => {
                 status?;
             }
-            () = time_is_up(hold, grace, margin) => program.kill().await,
+            () = time_is_up(guard, grace, margin) => program.kill().await,
         }
     }
-    Ok(Ran {
+    Ok(RunResult {
         status,
         was_asked_to_stop: program.was_asked_to_stop(),
     })
 }
 
 /// Waits for the end of the time that a program has after SIGTERM.
-async fn time_is_up(hold: &impl Hold, grace: Duration, margin: Duration) {
-    if hold.time_left().is_zero() {
+async fn time_is_up(guard: &impl LeaseGuard, grace: Duration, margin: Duration) {
+    if guard.time_left().is_zero() {
         // The next holder has not waited for this one, so an early SIGKILL would prevent nothing.
         sleep(grace).await;
-    } else if hold.state().loss().is_some() {
+    } else if guard.state().loss().is_some() {
         // An operator decides how much time there is.
-        until_left(hold, margin).await;
+        until_left(guard, margin).await;
     } else {
         // A late renewal may still succeed.
-        let _ = timeout(grace, until_left(hold, margin)).await;
+        let _ = timeout(grace, until_left(guard, margin)).await;
     }
 }
 
 /// Waits until no more than `reserve` is left.
-async fn until_left(hold: &impl Hold, reserve: Duration) {
+async fn until_left(guard: &impl LeaseGuard, reserve: Duration) {
     loop {
-        let spare = hold.time_left().saturating_sub(reserve);
+        let spare = guard.time_left().saturating_sub(reserve);
         if spare.is_zero() {
             return;
         }

@@ -11,8 +11,8 @@ use serde::de::{DeserializeSeed, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::commands::register::checks::{Test, Timing, combine};
-use crate::commands::register::values;
+use crate::checks::{HealthCheck, Timing, combine};
+use crate::values;
 
 /// The entries of a file, by their service and address.
 pub(super) type Entries = BTreeMap<(String, String), Entry>;
@@ -70,7 +70,7 @@ struct Metadata {
 
 struct CheckEntry {
     fields: CheckFields,
-    test: Test,
+    test: HealthCheck,
 }
 
 #[derive(Deserialize, PartialEq)]
@@ -180,7 +180,7 @@ impl PartialEq for CheckEntry {
 }
 
 impl CheckFields {
-    fn test(&self) -> Result<Test, String> {
+    fn test(&self) -> Result<HealthCheck, String> {
         let tls = self.tls()?;
         if self.url.is_none() && (tls != Tls::default() || !self.headers.is_empty()) {
             return Err("only a check with a `url` can have headers and TLS options".to_owned());
@@ -191,11 +191,13 @@ impl CheckFields {
                 let probe = Probe::with_tls(url, &tls).and_then(|probe| {
                     headers.try_fold(probe, |probe, (name, value)| probe.with_header(name, value))
                 });
-                probe.map(Test::Url).map_err(|error| error.to_string())
+                probe
+                    .map(HealthCheck::Url)
+                    .map_err(|error| error.to_string())
             }
-            (None, Some(script), None) => Ok(Test::Script(values::script(script)?)),
+            (None, Some(script), None) => Ok(HealthCheck::Script(values::script(script)?)),
             (None, None, Some([program, arguments @ ..])) => {
-                Ok(Test::Program(program.clone(), arguments.to_vec()))
+                Ok(HealthCheck::Program(program.clone(), arguments.to_vec()))
             }
             _ => Err("a check needs exactly one of `url`, `command` and `program`".to_owned()),
         }
@@ -361,7 +363,7 @@ mod tests {
 
     #[test]
     fn the_example_of_the_debian_package_is_valid() {
-        let example = include_str!("../../../../../packaging/debian/services.yaml");
+        let example = include_str!("../../../../packaging/debian/services.yaml");
         assert!(parse(example).expect("it is valid").is_empty());
         let enabled = example
             .replace("\nservices: []", "\nservices:")

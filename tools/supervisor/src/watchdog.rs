@@ -23,7 +23,7 @@ use super::groups::Groups;
 use super::job_control;
 
 /// The name under which this binary is a watchdog. `pkill -f keystead` must not match it.
-pub const NAME: &str = "program-watchdog";
+pub const WATCHDOG_NAME: &str = "program-watchdog";
 
 /// How often to look whether a process group has ended. No signal reports that.
 pub(super) const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -125,13 +125,13 @@ fn own_binary() -> io::Result<Command> {
         true => PathBuf::from("/proc/self/exe"),
         false => std::env::current_exe()?,
     });
-    command.arg0(NAME).stdin(Stdio::piped());
+    command.arg0(WATCHDOG_NAME).stdin(Stdio::piped());
     command.stdout(Stdio::null()).stderr(Stdio::null());
     Ok(command)
 }
 
-/// Runs the watchdog with the arguments of [`Watchdog::start`].
-pub fn main(args: &[OsString]) -> ExitCode {
+/// Runs the watchdog with the arguments that follow its name.
+pub fn run_watchdog(args: &[OsString]) -> ExitCode {
     if args.is_empty() {
         // SIGQUIT must leave no core file.
         let none = Rlimit {

@@ -30,7 +30,7 @@ struct Group(Pid);
 ///
 /// # Errors
 /// It could not be started.
-pub async fn run_briefly(mut command: Command) -> io::Result<(ExitStatus, Vec<u8>)> {
+pub async fn run_health_command(mut command: Command) -> io::Result<(ExitStatus, Vec<u8>)> {
     let (reader, writer) = io::pipe()?;
     let mut pipe = Receiver::from_owned_fd(reader.into())?;
     let mut children = signal(SignalKind::child())?;

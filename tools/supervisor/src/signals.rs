@@ -1,6 +1,7 @@
 //! The signals that this process receives: those that ask it to stop, and those that it catches for its program.
 
 use std::future::{pending, poll_fn};
+use std::io;
 use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -9,8 +10,6 @@ use std::task::Poll;
 use rustix::process::Signal;
 use signal_hook::flag::register_conditional_shutdown;
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
-
-use crate::command_error::Result;
 
 /// The other signals that terminals and supervisors send. SIGTSTP and SIGTTIN would suspend this process, and all
 /// others except SIGWINCH would end it.
@@ -34,7 +33,7 @@ static EXITS_ON_SIGNAL: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(tr
 ///
 /// # Errors
 /// A signal handler could not be installed.
-pub fn exit_on_signal_as_pid_1() -> Result<()> {
+pub fn exit_on_signal_as_pid_1() -> io::Result<()> {
     if std::process::id() == 1 {
         for signal in [libc::SIGINT, libc::SIGTERM] {
             register_conditional_shutdown(signal, 128 + signal, EXITS_ON_SIGNAL.clone())?;
@@ -55,7 +54,7 @@ impl StopSignals {
     ///
     /// # Errors
     /// The signal handler could not be installed.
-    pub fn listen() -> Result<StopSignals> {
+    pub fn listen() -> io::Result<StopSignals> {
         let signals = StopSignals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
@@ -69,7 +68,7 @@ impl StopSignals {
     ///
     /// # Errors
     /// The signal handler could not be installed.
-    pub fn include_hangup(&mut self) -> Result<()> {
+    pub fn include_hangup(&mut self) -> io::Result<()> {
         self.hangup = Some(signal(SignalKind::hangup())?);
         Ok(())
     }
@@ -108,7 +107,7 @@ impl ProgramSignals {
     ///
     /// # Errors
     /// A signal handler could not be installed.
-    pub(super) fn listen() -> Result<ProgramSignals> {
+    pub(super) fn listen() -> io::Result<ProgramSignals> {
         let mut caught = Vec::new();
         for kind in FOR_PROGRAM.into_iter().filter(|&kind| !is_ignored(kind)) {
             caught.push((kind, signal(SignalKind::from_raw(kind.as_raw()))?));

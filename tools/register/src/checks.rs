@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use keystead_client::Check;
 use keystead_probes::Probe;
+use keystead_supervisor::{run_health_command, shell_code};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-
-use crate::child::{run_briefly, shell_code};
 
 /// Each of several checks has the timeout by itself, so that the reason can name it. Their sum has this much more.
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(1);
 
 /// One check.
 #[derive(Clone)]
-pub(super) enum Test {
+pub enum HealthCheck {
+    /// An HTTP, TCP or gRPC probe.
     Url(Probe),
     /// A script for `sh -c`.
     Script(String),
@@ -26,23 +26,27 @@ pub(super) enum Test {
 
 /// When the checks of an endpoint run, and how many results count. `None` stands for the client's default.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(super) struct Timing {
-    pub(super) interval: Option<Duration>,
-    pub(super) timeout: Option<Duration>,
-    pub(super) failure_threshold: Option<u32>,
-    pub(super) success_threshold: Option<u32>,
+pub struct Timing {
+    /// The interval between checks.
+    pub interval: Option<Duration>,
+    /// The timeout of each check.
+    pub timeout: Option<Duration>,
+    /// The consecutive failures that take the address out of rotation.
+    pub failure_threshold: Option<u32>,
+    /// The consecutive successes that put it back.
+    pub success_threshold: Option<u32>,
 }
 
-/// The check that passes if all tests do; `None` if there is none.
-pub(super) fn combine(tests: Vec<Test>, timing: Timing) -> Option<Check> {
-    let tests: Arc<[Test]> = tests.into();
-    let first = tests.first()?.clone();
+/// The check that passes if all `checks` do; `None` if there is none.
+pub fn combine(checks: Vec<HealthCheck>, timing: Timing) -> Option<Check> {
+    let checks: Arc<[HealthCheck]> = checks.into();
+    let first = checks.first()?.clone();
     let alone = Check::new(move || first.clone().run());
     let limit = timing.timeout.unwrap_or(alone.timeout);
-    let (check, timeout) = match tests.len() {
+    let (check, timeout) = match checks.len() {
         1 => (alone, limit),
         _ => (
-            Check::new(move || run_all(tests.clone(), limit)),
+            Check::new(move || run_all(checks.clone(), limit)),
             limit + TIMEOUT_MARGIN,
         ),
     };
@@ -55,13 +59,17 @@ pub(super) fn combine(tests: Vec<Test>, timing: Timing) -> Option<Check> {
     })
 }
 
-/// The reason has those of all failed tests, in their order.
-async fn run_all(tests: Arc<[Test]>, limit: Duration) -> Result<(), String> {
+/// The reason has those of all failed checks, in their order.
+async fn run_all(checks: Arc<[HealthCheck]>, limit: Duration) -> Result<(), String> {
     let mut running = JoinSet::new();
-    for (index, test) in tests.iter().cloned().enumerate() {
-        let late = format!("{}: did not finish within {limit:?}", test.name());
-        running
-            .spawn(async move { (index, timeout(limit, test.run()).await.unwrap_or(Err(late))) });
+    for (index, check) in checks.iter().cloned().enumerate() {
+        let late = format!("{}: did not finish within {limit:?}", check.name());
+        running.spawn(async move {
+            (
+                index,
+                timeout(limit, check.run()).await.unwrap_or(Err(late)),
+            )
+        });
     }
     let mut results = running.join_all().await;
     results.sort();
@@ -72,16 +80,16 @@ async fn run_all(tests: Arc<[Test]>, limit: Duration) -> Result<(), String> {
     }
 }
 
-impl Test {
+impl HealthCheck {
     async fn run(self) -> Result<(), String> {
         let (program, arguments) = match &self {
-            Test::Url(probe) => return probe.run().await,
-            Test::Script(script) => ("/bin/sh", vec!["-c".to_owned(), script.clone()]),
-            Test::Program(program, arguments) => (program.as_str(), arguments.clone()),
+            HealthCheck::Url(probe) => return probe.run().await,
+            HealthCheck::Script(script) => ("/bin/sh", vec!["-c".to_owned(), script.clone()]),
+            HealthCheck::Program(program, arguments) => (program.as_str(), arguments.clone()),
         };
         let mut command = Command::new(program);
         command.args(arguments);
-        let reason = match run_briefly(command).await {
+        let reason = match run_health_command(command).await {
             Ok((status, _)) if status.success() => return Ok(()),
             Ok((status, output)) => {
                 let (code, output) = (shell_code(status), String::from_utf8_lossy(&output));
@@ -98,12 +106,12 @@ impl Test {
     /// Every reader of the registry sees it in reasons, so it has neither a command's arguments nor its variables.
     fn name(&self) -> &str {
         match self {
-            Test::Url(probe) => probe.name(),
-            Test::Script(script) => {
+            HealthCheck::Url(probe) => probe.name(),
+            HealthCheck::Script(script) => {
                 let first = script.split_whitespace().next();
                 first.filter(|word| !word.contains('=')).unwrap_or("sh")
             }
-            Test::Program(program, _) => program,
+            HealthCheck::Program(program, _) => program,
         }
     }
 }

@@ -1,18 +1,11 @@
 //! Manages the registry entry of `register`: registers the address as soon as the cluster responds, reports each
-//! state change on stderr, and deregisters the address.
+//! state change, and deregisters the address.
 
 use std::future::pending;
 use std::time::Duration;
 
 use keystead_client::{Check, Client, Error, Kind, Register, Registration, RegistrationState};
 use tokio::time::{Instant, sleep, timeout};
-use tracing::Level;
-use tracing_subscriber::filter::filter_fn;
-use tracing_subscriber::prelude::*;
-
-use crate::command_error::CommandError;
-use crate::error_output::ErrorOutput;
-use crate::terminal::notice;
 
 /// The pause between attempts at the first registration. The client itself makes the later ones.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -20,12 +13,13 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const MAINTENANCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An address that should be in the registry. Every method is safe to cancel.
-pub(super) struct Presence {
+pub struct Registrar {
     /// What the notices call the address.
     name: String,
     client: Client,
     register: Register,
     check: Option<Check>,
+    notify: fn(&str),
     /// `None` until the cluster has accepted the address, and after the withdrawal.
     registration: Option<Registration>,
     /// The lease was lost when the withdrawal began.
@@ -34,13 +28,20 @@ pub(super) struct Presence {
     is_abandoned: bool,
 }
 
-impl Presence {
-    pub(super) fn new(client: Client, register: Register, check: Option<Check>) -> Presence {
-        Presence {
+impl Registrar {
+    /// Registers nothing yet. `notify` gets a line for each change of the state.
+    pub fn new(
+        client: Client,
+        register: Register,
+        check: Option<Check>,
+        notify: fn(&str),
+    ) -> Registrar {
+        Registrar {
             name: register.endpoint.address.clone(),
             client,
             register,
             check,
+            notify,
             registration: None,
             was_lost: false,
             is_abandoned: false,
@@ -48,13 +49,13 @@ impl Presence {
     }
 
     /// Makes the notices name the service too, because the process has other addresses.
-    pub(super) fn among_others(mut self) -> Presence {
+    pub(super) fn among_others(mut self) -> Registrar {
         self.name = format!("{} of {}", self.name, self.service());
         self
     }
 
     /// Keeps the address registered. Returns only if the cluster refuses it.
-    pub(super) async fn keep(&mut self) -> CommandError {
+    pub(super) async fn keep(&mut self) -> Error {
         match self.register().await {
             Ok(()) => self.report().await,
             Err(refusal) => refusal,
@@ -65,13 +66,13 @@ impl Presence {
     ///
     /// # Errors
     /// The cluster refuses it.
-    pub(super) async fn register(&mut self) -> Result<(), CommandError> {
+    pub(super) async fn register(&mut self) -> Result<(), Error> {
         self.registration = Some(self.register_patiently().await?);
         Ok(())
     }
 
     /// Reports every change of the state. Returns only if the client is closed.
-    pub(super) async fn report(&self) -> CommandError {
+    pub(super) async fn report(&self) -> Error {
         let Some(registration) = &self.registration else {
             return pending().await;
         };
@@ -83,13 +84,13 @@ impl Presence {
                 && let Some(line) = self.describe(registration, state)
             {
                 if line != reported {
-                    notice(&line);
+                    (self.notify)(&line);
                 }
                 (seen, reported) = (now, line);
             }
             let changed = timeout(MAINTENANCE_POLL_INTERVAL, registration.changed(state));
             if let Ok(Err(closed)) = changed.await {
-                return closed.into();
+                return closed;
             }
         }
     }
@@ -131,7 +132,7 @@ impl Presence {
                 decided => return decided,
             };
             if reported.replace(error.kind) != Some(error.kind) {
-                notice(&format!(
+                (self.notify)(&format!(
                     "cannot register yet, trying again: {}",
                     error.message
                 ));
@@ -160,7 +161,7 @@ impl Presence {
             _ => wait,
         };
         if !left.is_zero() {
-            notice(&format!("draining for {}", keystead_duration::format(left)));
+            (self.notify)(&format!("draining for {}", keystead_duration::format(left)));
             sleep(left).await;
         }
     }
@@ -188,7 +189,7 @@ impl Presence {
         self.registration = None;
         self.is_abandoned = withdrawn.is_err();
         let address = &self.name;
-        notice(&match withdrawn {
+        (self.notify)(&match withdrawn {
             Ok(()) if self.was_lost => {
                 format!("{address} may stay until its lost lease expires")
             }
@@ -196,16 +197,6 @@ impl Presence {
             Err(error) => format!("{address} stays until its lease expires: {}", error.message),
         });
     }
-}
-
-/// Shows the client's warnings that carry an error, such as a refused write. The others repeat a change of the state.
-pub(super) fn show_client_errors() {
-    let has_error =
-        filter_fn(|event| *event.level() <= Level::WARN && event.fields().field("error").is_some());
-    let lines = tracing_subscriber::fmt::layer().with_writer(|| ErrorOutput);
-    let lines = lines.without_time().with_ansi(false).with_filter(has_error);
-    // This fails if --debug shows the whole log already.
-    let _ = tracing_subscriber::registry().with(lines).try_init();
 }
 
 /// Whether the error needs another command line, or another user's action, and not just time.

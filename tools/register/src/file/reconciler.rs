@@ -3,21 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use keystead_client::Client;
+use keystead_client::{Client, Error};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use super::format::{Entries, Fields};
-use crate::command_error::CommandError;
-use crate::commands::register::presence::Presence;
-use crate::terminal::notice;
+use crate::registrar::Registrar;
 
 /// A service and an address.
 type Name = (String, String);
 
 /// What this process keeps registered.
-pub(super) struct Roster {
+pub(super) struct Reconciler {
     client: Client,
+    notify: fn(&str),
     listed: BTreeMap<Name, Listed>,
     tasks: JoinSet<Option<Refusal>>,
 }
@@ -32,15 +31,16 @@ struct Listed {
 /// The cluster has refused an entry.
 struct Refusal {
     name: Name,
-    error: CommandError,
+    error: Error,
     /// The entry that it should have replaced.
     predecessor: Option<Listed>,
 }
 
-impl Roster {
-    pub(super) fn new(client: Client) -> Roster {
-        Roster {
+impl Reconciler {
+    pub(super) fn new(client: Client, notify: fn(&str)) -> Reconciler {
+        Reconciler {
             client,
+            notify,
             listed: BTreeMap::new(),
             tasks: JoinSet::new(),
         }
@@ -63,10 +63,15 @@ impl Roster {
                 None => new += 1,
             }
             let (replaced, end) = oneshot::channel();
-            let presence = Presence::new(self.client.clone(), entry.register, entry.check);
-            let presence = presence.among_others();
+            let registrar = Registrar::new(
+                self.client.clone(),
+                entry.register,
+                entry.check,
+                self.notify,
+            );
+            let registrar = registrar.among_others();
             self.tasks
-                .spawn(keep(name.clone(), presence, predecessor, end));
+                .spawn(keep(name.clone(), registrar, predecessor, end));
             let fields = entry.fields;
             self.listed.insert(name, Listed { fields, replaced });
         }
@@ -76,7 +81,7 @@ impl Roster {
 
     /// Reports the entries that the cluster refuses; the next update tries them again. Returns if it has refused all.
     /// The future may be dropped.
-    pub(super) async fn refused_entirely(&mut self) -> CommandError {
+    pub(super) async fn refused_entirely(&mut self) -> Error {
         while let Some(ended) = self.tasks.join_next().await {
             let Ok(Some(Refusal {
                 name,
@@ -87,9 +92,9 @@ impl Roster {
                 continue;
             };
             let (service, address) = &name;
-            notice(&format!(
+            (self.notify)(&format!(
                 "error: the cluster refuses {address} of {service}: {}",
-                error.message()
+                error.server_message()
             ));
             // A later update may have replaced or removed the entry already.
             if self
@@ -119,18 +124,18 @@ impl Roster {
 /// Keeps one endpoint registered until `end`. Its predecessor stays until the cluster has accepted this one.
 async fn keep(
     name: Name,
-    mut presence: Presence,
+    mut registrar: Registrar,
     mut predecessor: Option<Listed>,
     end: oneshot::Receiver<()>,
 ) -> Option<Refusal> {
     let keeping = async {
-        if let Err(refusal) = presence.register().await {
+        if let Err(refusal) = registrar.register().await {
             return refusal;
         }
         if let Some(predecessor) = predecessor.take() {
             let _ = predecessor.replaced.send(());
         }
-        presence.report().await
+        registrar.report().await
     };
     let ended = tokio::select! {
         ended = end => ended,
@@ -138,7 +143,7 @@ async fn keep(
     };
     // A replaced registration is dropped without a notice, because its address stays.
     if ended.is_err() {
-        presence.withdraw().await;
+        registrar.withdraw().await;
     }
     None
 }

@@ -16,7 +16,7 @@ use rustix::io::{ioctl_fionread, retry_on_intr};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::child::StopSignals;
+use crate::signals::StopSignals;
 
 /// How much of the output is kept for the client, which records the last 4 KiB.
 const KEPT_BYTES: usize = 8192;

@@ -8,13 +8,13 @@ use std::process::ExitStatus;
 
 use rustix::fs::{Access, access};
 
-use crate::command_error::{CommandError, Exit, Result};
+use crate::error::Error;
 
 /// The shell's exit code for a program that it cannot start.
 pub const CANNOT_START: u8 = 126;
 
 /// The shell's exit code for a program that it does not find.
-const NOT_FOUND: u8 = 127;
+pub const NOT_FOUND: u8 = 127;
 
 /// Where the C library looks for a program if PATH is not set.
 const DEFAULT_PATH: &str = "/bin:/usr/bin";
@@ -22,14 +22,20 @@ const DEFAULT_PATH: &str = "/bin:/usr/bin";
 /// Checks that the program is an executable file.
 ///
 /// # Errors
-/// It is missing or not executable. The exit code is a shell's.
-pub fn check_installed(program: &OsStr) -> Result<()> {
+/// It is missing or not executable.
+pub fn check_installed(program: &OsStr) -> Result<(), Error> {
     let path = std::env::var_os("PATH").unwrap_or_else(|| DEFAULT_PATH.into());
     let (mut files, missing) = if program.as_bytes().contains(&b'/') {
-        (vec![PathBuf::from(program)], "no such file".to_owned())
+        (
+            vec![PathBuf::from(program)],
+            Error::NoSuchFile(program.into()),
+        )
     } else {
         let files = std::env::split_paths(&path).map(|directory| directory.join(program));
-        (files.collect(), format!("not found in {}", path.display()))
+        (
+            files.collect(),
+            Error::NotInPath(program.into(), path.display().to_string()),
+        )
     };
     files.retain(|file| file.is_file());
     if files
@@ -38,11 +44,7 @@ pub fn check_installed(program: &OsStr) -> Result<()> {
     {
         return Ok(());
     }
-    let (code, message) = match files.first() {
-        Some(file) => (CANNOT_START, format!("exec: {file:?}: not executable")),
-        None => (NOT_FOUND, format!("exec: {program:?}: {missing}")),
-    };
-    Err(CommandError::new(Exit::Program(code), message))
+    Err(files.first().cloned().map_or(missing, Error::NotExecutable))
 }
 
 /// The exit code as a shell reports it: 128 and the signal's number for a program that a signal ended.

@@ -11,13 +11,12 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
-use super::brief;
+use super::error::Error;
 use super::groups::Groups;
+use super::health_command;
 use super::job_control::{self, Terminal};
 use super::signals::{ProgramSignals, StopSignals};
 use super::watchdog::{GROUP_POLL_INTERVAL, Watchdog, Witness};
-use crate::command_error::{CommandError, Exit, Result};
-use crate::terminal::notice;
 
 /// How long the rest of the group may take to end by itself, such as a `tee` of the output, or to leave the group as a
 /// daemon. It is also the longest wait after SIGKILL, because a zombie that nothing reaps stays in its group.
@@ -32,8 +31,11 @@ const FOREGROUND_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// What a program is, which decides who gets a signal.
 #[derive(Clone, Copy)]
 pub enum Role {
-    /// A script or a batch job, whose commands must stop together. If this process is killed, it has `grace` to do so.
-    Work { grace: Duration },
+    /// A script or a batch job, whose commands must stop together.
+    Work {
+        /// The time that they have to do so if this process is killed.
+        grace: Duration,
+    },
     /// A server, which directs its workers itself.
     Server,
 }
@@ -67,6 +69,7 @@ pub struct Supervisor {
     pid: Pid,
     groups: Groups,
     role: Role,
+    notify: fn(&str),
     /// `None` until the program has been reaped.
     status: Option<ExitStatus>,
     /// Notified when any child process ends or is suspended.
@@ -84,11 +87,11 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Starts the program.
+    /// Starts the program. `notify` gets the messages for the user, and must not block.
     ///
     /// # Errors
     /// It could not be started.
-    pub fn start(mut command: Command, role: Role) -> Result<Supervisor> {
+    pub fn start(mut command: Command, role: Role, notify: fn(&str)) -> Result<Supervisor, Error> {
         let terminal = Terminal::open();
         // Listen before the program starts, so that its end is not missed.
         let children = signal(SignalKind::child())?;
@@ -98,7 +101,7 @@ impl Supervisor {
         let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
         let watchdog = Watchdog::start(&mut command, role.grace());
         if let Err(error) = &watchdog {
-            notice(&format!(
+            notify(&format!(
                 "warning: the program's children would survive a kill of this command, because its watchdog did not start: {error}"
             ));
             // Not in addition: the watchdog's SIGTERM would then end what the program starts in order to clean up.
@@ -123,8 +126,7 @@ impl Supervisor {
                 if let Some(terminal) = lent {
                     terminal.take_after_failure();
                 }
-                let message = format!("exec: {:?}: {error}", command.get_program());
-                return Err(CommandError::new(Exit::Error, message));
+                return Err(Error::Spawn(command.get_program().into(), error));
             }
         };
         job_control::allow_background_output();
@@ -137,6 +139,7 @@ impl Supervisor {
             },
             witness: lent.and_then(|_| Witness::join(pid).ok()),
             role,
+            notify,
             status: None,
             children,
             signals,
@@ -153,7 +156,7 @@ impl Supervisor {
     ///
     /// # Errors
     /// The system cannot tell how it ended.
-    pub async fn ended(&mut self) -> Result<ExitStatus> {
+    pub async fn ended(&mut self) -> io::Result<ExitStatus> {
         loop {
             let reaped = self.reap();
             if let Some(status) = self.status {
@@ -173,7 +176,7 @@ impl Supervisor {
     ///
     /// # Errors
     /// The system cannot tell how it ended.
-    pub async fn finish(&mut self, signals: &mut StopSignals) -> Result<ExitStatus> {
+    pub async fn finish(&mut self, signals: &mut StopSignals) -> io::Result<ExitStatus> {
         let status = loop {
             tokio::select! {
                 biased;
@@ -281,7 +284,7 @@ impl Supervisor {
                     if self.witness.take_if(|it| it.pid() == pid).is_some() {
                         self.follow_witness(status.terminating_signal());
                     }
-                    brief::record(pid, status);
+                    health_command::record(pid, status);
                 }
                 (false, true) => {}
             }
@@ -360,7 +363,9 @@ impl Supervisor {
         if is_lent {
             self.send_to_group(Signal::CONT);
         } else if !self.waits_for_terminal {
-            notice("the program waits for the terminal; bring this command to the foreground");
+            (self.notify)(
+                "the program waits for the terminal; bring this command to the foreground",
+            );
         }
         self.waits_for_terminal = !is_lent;
     }

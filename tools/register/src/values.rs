@@ -1,4 +1,5 @@
-//! Parses the values that the options of `register` and its file have in common.
+//! Parses the values that the options of `register` and its file have in common. An error is the reason, for
+//! the user.
 
 use std::time::Duration;
 
@@ -8,15 +9,16 @@ use serde_json::Value;
 
 /// Why callers probably cannot reach an address.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Objection {
+pub struct Objection {
     /// What follows the address in a sentence.
-    pub(super) why: &'static str,
+    pub why: &'static str,
     /// No caller can use it. Other addresses may have a meaning that only the callers know.
-    pub(super) is_certain: bool,
+    pub is_certain: bool,
 }
 
+/// Checks that callers can reach an address.
 /// People often give the address on which the program listens, or build one from a variable that is not set.
-pub(super) fn judge_address(address: &str) -> Result<(), Objection> {
+pub fn judge_address(address: &str) -> Result<(), Objection> {
     let Err(bad) = address.parse::<Location>() else {
         return Ok(());
     };
@@ -34,15 +36,16 @@ pub(super) fn judge_address(address: &str) -> Result<(), Objection> {
     Err(Objection { why, is_certain })
 }
 
-pub(super) fn service(text: &str) -> Result<String, &'static str> {
+/// Parses the name of a service.
+pub fn service(text: &str) -> Result<String, &'static str> {
     match text.ends_with('/') {
         true => Err("the name of a service must not end with a slash"),
         false => word(text),
     }
 }
 
-/// An unset variable gives an empty word, and `$(hostname -I)` one with spaces.
-pub(super) fn word(text: &str) -> Result<String, &'static str> {
+/// Parses one word. An unset variable gives an empty word, and `$(hostname -I)` one with spaces.
+pub fn word(text: &str) -> Result<String, &'static str> {
     if text.is_empty() {
         Err("it is empty")
     } else if text.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
@@ -52,16 +55,16 @@ pub(super) fn word(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// A shell takes an empty script for a success.
-pub(super) fn script(text: &str) -> Result<String, &'static str> {
+/// Parses a shell command. A shell takes an empty script for a success.
+pub fn script(text: &str) -> Result<String, &'static str> {
     match text.trim() {
         "" => Err("the command is empty"),
         _ => Ok(text.to_owned()),
     }
 }
 
-/// Resolvers ignore a weight or zone of the wrong type, so the mistake must show here.
-pub(super) fn metadata(metadata: Value) -> Result<Value, &'static str> {
+/// Checks metadata. Resolvers ignore a weight or zone of the wrong type, so the mistake must show here.
+pub fn metadata(metadata: Value) -> Result<Value, &'static str> {
     let is_weight = |weight: &Value| weight.as_f64().is_some_and(|weight| weight >= 0.0);
     if !metadata.get("weight").is_none_or(is_weight) {
         Err("`weight` must be a number of at least 0")
@@ -72,22 +75,24 @@ pub(super) fn metadata(metadata: Value) -> Result<Value, &'static str> {
     }
 }
 
-/// A plain number means seconds, as in `lock --ttl`.
-pub(super) fn ttl(text: &str) -> Result<Duration, &'static str> {
+/// Parses a TTL. A plain number means seconds, as in `lock --ttl`.
+pub fn ttl(text: &str) -> Result<Duration, &'static str> {
     let ttl =
         keystead_duration::parse(text).or_else(|_| keystead_duration::parse(&format!("{text}s")));
     let ttl = ttl.ok().filter(|ttl| ttl.as_secs() > 0);
     ttl.ok_or("expected a second or more, such as 10s or 1m")
 }
 
-pub(super) fn time(text: &str) -> Result<Duration, &'static str> {
+/// Parses a duration above 0.
+pub fn time(text: &str) -> Result<Duration, &'static str> {
     let time = keystead_duration::parse(text)
         .ok()
         .filter(|time| !time.is_zero());
     time.ok_or("expected a time above 0 with its unit, such as 500ms or 2s")
 }
 
-pub(super) fn count(text: &str) -> Result<u32, &'static str> {
+/// Parses a number above 0.
+pub fn count(text: &str) -> Result<u32, &'static str> {
     let count = text.parse().ok().filter(|&count| count > 0);
     count.ok_or("expected a whole number of at least 1")
 }

@@ -1,0 +1,68 @@
+//! `register --file`: keeps all endpoints in a YAML file registered, and reloads the file when it changes.
+//!
+//! `source` reads the file, `format` parses it, and `reconciler` holds the registrations.
+
+mod format;
+mod reconciler;
+mod source;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use keystead_client::Client;
+use keystead_supervisor::StopSignals;
+use rustix::process::Signal;
+use tokio::time::sleep;
+
+use crate::error::Error;
+use reconciler::Reconciler;
+use source::Source;
+
+/// Only reads the file. Returns the number of its endpoints.
+///
+/// # Errors
+/// The first error in the file.
+pub async fn validate(path: PathBuf) -> Result<usize, Error> {
+    Ok(Source::new(path).load().await.map_err(Error::File)?.len())
+}
+
+/// Runs until a signal stops it. Then it withdraws all endpoints and waits for `drain`.
+///
+/// # Errors
+/// The file has a mistake at the start, or the cluster refuses all of its endpoints.
+pub async fn run(
+    client: Client,
+    path: PathBuf,
+    drain: Duration,
+    notify: fn(&str),
+) -> Result<(), Error> {
+    let mut signals = StopSignals::listen()?;
+    signals.include_hangup()?;
+    let name = path.display().to_string();
+    let mut source = Source::new(path);
+    let mut reconciler = Reconciler::new(client, notify);
+    let mut loaded = Ok(source.load().await.map_err(Error::File)?);
+    loop {
+        notify(&match loaded {
+            Ok(entries) => format!("loaded {name}: {}", reconciler.update(entries)),
+            Err(mistake) => format!("error: {mistake}; the registrations stay as they are"),
+        });
+        loaded = tokio::select! {
+            content = source.changed() => source.parse(content).await,
+            signal = signals.next_signal() => match signal {
+                Signal::HUP => source.load().await,
+                _ => break,
+            },
+            refusal = reconciler.refused_entirely() => return Err(Error::Cluster(refusal)),
+        };
+    }
+    let leaving = async {
+        reconciler.leave().await;
+        sleep(drain).await;
+    };
+    tokio::select! {
+        () = leaving => {}
+        () = signals.interrupted() => {}
+    }
+    Ok(())
+}

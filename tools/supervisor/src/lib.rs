@@ -1,0 +1,28 @@
+//! The process supervisor for the commands that `keystead lock`, `once` and `register` run.
+//!
+//! `supervisor` owns a command's process `groups`, `job_control` shares the terminal with it, and `watchdog` stops it if
+//! this process is killed. `lease_guard` stops it before another client gets its lock. `signals` are those that this
+//! process receives. `health_command` runs the commands of health checks.
+//!
+//! It changes signal handlers and reaps every child of the process, so only a binary may use it, on its main thread. That
+//! binary must call [`run_watchdog`] when it is started as [`WATCHDOG_NAME`].
+
+mod error;
+mod executable;
+mod groups;
+mod health_command;
+mod job_control;
+mod lease_guard;
+mod program_output;
+mod signals;
+mod supervisor;
+mod watchdog;
+
+pub use error::Error;
+pub use executable::{CANNOT_START, NOT_FOUND, check_installed, shell_code};
+pub use health_command::run_health_command;
+pub use lease_guard::{LeaseGuard, RunResult, StopTiming, run_while_held};
+pub use program_output::ProgramOutput;
+pub use signals::{StopSignals, exit_on_signal_as_pid_1, is_ignored};
+pub use supervisor::{Role, Supervisor};
+pub use watchdog::{WATCHDOG_NAME, run_watchdog};
