@@ -7,11 +7,8 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_client::bytes::Bytes;
-use keystead_client::{
-    Client, ConnectOptions, Delete, Error, Event, EventKind, KeyRange, Notice, OnGap, Op, Put,
-    Scan, Txn, Watch,
-};
-use tokio::task::{JoinError, JoinSet};
+use keystead_client::{Client, ConnectOptions};
+use keystead_mirror::{Error, Mirror};
 use tokio::time::sleep;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -23,8 +20,6 @@ use crate::past::Past;
 const REPORT: Duration = Duration::from_secs(30);
 /// The default time limit of a write. The destination may be without a leader for a while.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The most writes of existing keys in progress. More would not make the copy faster.
-const CONCURRENT_WRITES: usize = 64;
 
 /// Copies all keys to another cluster, and then every change
 #[derive(Args)]
@@ -106,12 +101,8 @@ impl MakeMirror {
         };
         let mirror = Arc::new(mirror);
         let copying = async {
-            // As in etcdctl, revision 1 means the existing keys too.
-            let first = match self.rev.first(&context.client, false).await? {
-                first @ 2.. => first,
-                _ => mirror.copy_existing().await? + 1,
-            };
-            mirror.copy_changes(first).await
+            let first = self.rev.first(&context.client, false).await?;
+            mirror.run(first).await.map_err(CommandError::from)
         };
         tokio::select! {
             ended = copying => ended,
@@ -139,7 +130,7 @@ impl MakeMirror {
         };
         let client = Client::lazy(options)
             .map_err(|error| CommandError::from(error).exit(Exit::BadConnection))?;
-        client.ready().await.map_err(at_destination)?;
+        client.ready().await.map_err(Error::Destination)?;
         Ok(client.with_deadline(context.explicit_timeout.unwrap_or(WRITE_TIMEOUT)))
     }
 }
@@ -152,102 +143,12 @@ async fn report(copied: &AtomicU64, printer: &Printer) -> Result<()> {
     }
 }
 
-struct Mirror {
-    source: Client,
-    destination: Client,
-    /// The prefix at the source, and what replaces it at the destination.
-    prefix: Bytes,
-    new_prefix: Bytes,
-    max_txn_ops: usize,
-    copied: AtomicU64,
-}
-
-impl Mirror {
-    /// Copies all existing keys. Returns the revision at which they were read.
-    async fn copy_existing(self: &Arc<Self>) -> Result<i64> {
-        let keys = KeyRange::prefix(self.prefix.clone());
-        let mut existing = self.source.scan(Scan::new(keys));
-        let mut writes = JoinSet::new();
-        while let Some(kv) = existing.next().await? {
-            if writes.len() == CONCURRENT_WRITES {
-                finish(writes.join_next().await)?;
-            }
-            let (mirror, put) = (self.clone(), Put::new(self.renamed(&kv.key), kv.value));
-            writes.spawn(async move { mirror.write(vec![Op::Put(put)]).await });
+impl From<Error> for CommandError {
+    fn from(error: Error) -> CommandError {
+        match error {
+            Error::Source(error) => error.into(),
+            // These get none of the usual advice, which is about the source.
+            error => CommandError::new(Exit::Error, error.to_string()),
         }
-        while !writes.is_empty() {
-            finish(writes.join_next().await)?;
-        }
-        Ok(existing.revision())
-    }
-
-    /// Copies all changes from revision `first` on, each revision in one transaction if it is not too large. Returns only
-    /// on failure.
-    async fn copy_changes(&self, first: i64) -> Result<()> {
-        let mut next = first;
-        let watcher = self.source.watch(Watch {
-            start_revision: first,
-            on_gap: OnGap::Fail,
-            ..Watch::new(KeyRange::prefix(self.prefix.clone()))
-        });
-        let watcher = watcher.await?;
-        while let Some(notice) = watcher.next().await? {
-            let Notice::Events {
-                revision, events, ..
-            } = notice
-            else {
-                continue;
-            };
-            for events in events.chunks(self.max_txn_ops) {
-                let changes = events.iter().map(|event| self.change(event)).collect();
-                let written = self.write(changes).await;
-                written.map_err(|failure| failure.map_message(|why| continue_with(next, why)))?;
-            }
-            next = revision + 1;
-        }
-        Err(CommandError::new(Exit::Error, "the watch ended"))
-    }
-
-    fn change(&self, event: &Event) -> Op {
-        let key = self.renamed(&event.kv.key);
-        match event.kind {
-            EventKind::Put => Op::Put(Put::new(key, event.kv.value.clone())),
-            EventKind::Delete => Op::Delete(Delete::new(KeyRange::key(key))),
-        }
-    }
-
-    /// The name of a key at the destination.
-    fn renamed(&self, key: &Bytes) -> Bytes {
-        [&self.new_prefix, &key[self.prefix.len()..]]
-            .concat()
-            .into()
-    }
-
-    async fn write(&self, changes: Vec<Op>) -> Result<()> {
-        let count = changes.len() as u64;
-        let written = self.destination.txn(Txn::default().then(changes)).await;
-        written.map_err(at_destination)?;
-        self.copied.fetch_add(count, Ordering::Relaxed);
-        Ok(())
-    }
-}
-
-/// An error without the usual advice, which is about the source.
-fn at_destination(error: Error) -> CommandError {
-    CommandError::new(Exit::Error, format!("at the destination: {error}"))
-}
-
-fn continue_with(revision: i64, why: &str) -> String {
-    format!(
-        "{why}; all changes before revision {revision} are copied: continue with --rev {revision}"
-    )
-}
-
-/// Fails if a write has failed.
-fn finish(written: Option<Result<Result<()>, JoinError>>) -> Result<()> {
-    match written {
-        Some(Ok(written)) => written,
-        Some(Err(error)) => Err(CommandError::new(Exit::Error, error.to_string())),
-        None => Ok(()),
     }
 }

@@ -3,15 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 
 use clap::{ArgGroup, Args};
-use futures::future::join_all;
-use keystead_proto::top::{DisconnectRequest, DisconnectResponse};
+use keystead_proto::top::DisconnectRequest;
+use keystead_top::Member;
 
-use super::members::{Answers, Member};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::terminal::report;
-
-const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
 
 /// Closes the connections of a client at all members
 #[derive(Args)]
@@ -43,11 +40,7 @@ impl Disconnect {
             user: self.of_user.unwrap_or_default(),
             program: self.of_program.unwrap_or_default(),
         };
-        let calls = members
-            .iter()
-            .map(|member| member.read::<DisconnectResponse>(DISCONNECT, &request));
-        let Answers { answered, missing } = Answers::of(members, join_all(calls).await)?;
-        let connections = answered.iter().map(|(_, it)| it.connections).sum();
+        let (connections, missing) = keystead_top::disconnect(members, &request).await?;
         context.printer.print_disconnected(connections)?;
         missing.iter().for_each(|sentence| report(sentence));
         match (connections, missing.is_empty()) {

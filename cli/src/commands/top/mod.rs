@@ -1,29 +1,19 @@
 //! `top`: shows which clients cause load and which keys use storage, and disconnects clients.
 
 mod disconnect;
-mod members;
-mod sums;
 
 use std::ffi::OsString;
 use std::mem;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
-use futures::future::join_all;
-use keystead_client::bytes::Bytes;
-use keystead_proto::top::{LoadRequest, SpaceRequest, SpaceResponse};
+use clap::{Args, Subcommand, ValueEnum};
+use keystead_top::{Error, Member, Members, Order, Sample};
 
-use crate::command_error::Result;
+use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::Printer;
-use crate::output::top::{Sample, Space};
 use crate::terminal::report;
 use disconnect::Disconnect;
-use members::{Answers, Member, Members};
-use sums::Order;
-
-const LOAD: &str = "/keystead.top.Top/Load";
-const SPACE: &str = "/keystead.top.Top/Space";
 
 /// Shorter intervals would only make this command the busiest client.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,7 +28,7 @@ Example: keystead top --sort bytes")]
 pub struct Top {
     /// Sort order of the clients. `bytes` also sorts the keys
     #[arg(long, value_enum, default_value = "calls")]
-    sort: Order,
+    sort: Sort,
     /// List each connection separately, with its port
     #[arg(long)]
     connections: bool,
@@ -58,6 +48,14 @@ pub struct Top {
     action: Option<Action>,
 }
 
+#[derive(Clone, Copy, ValueEnum)]
+enum Sort {
+    Calls,
+    Bytes,
+    Watches,
+    Leases,
+}
+
 #[derive(Subcommand)]
 enum Action {
     Disconnect(Disconnect),
@@ -66,7 +64,7 @@ enum Action {
 impl Top {
     pub async fn run(self, context: Context) -> Result<()> {
         context.printer.require_format_of_top()?;
-        let mut members = Members::new(&context);
+        let mut members = Members::new(&context.options);
         if let Some(Action::Disconnect(disconnect)) = self.action {
             return disconnect.run(&context, &members.find().await?).await;
         }
@@ -106,48 +104,27 @@ impl Top {
 
     /// Returns a sample without the space, and the member that is to measure it.
     async fn load<'a>(&self, members: &'a [Member]) -> Result<(Sample, Option<&'a Member>)> {
-        let request = LoadRequest {
-            by_connection: self.connections,
+        let order = match self.sort {
+            Sort::Calls => Order::Calls,
+            Sort::Bytes => Order::Bytes,
+            Sort::Watches => Order::Watches,
+            Sort::Leases => Order::Leases,
         };
-        let loads = join_all(members.iter().map(|member| member.read(LOAD, &request)));
-        let Answers { answered, missing } = Answers::of(members, loads.await)?;
-        let mut sample = sums::add_up(&answered, self.sort);
-        sample.missing = missing;
-        // All members have the same keys and history, but a learner may not have received them yet.
-        let candidates = answered.iter().map(|(member, _)| *member);
-        Ok((sample, candidates.min_by_key(|member| member.is_learner)))
+        Ok(keystead_top::load(members, self.connections, order).await?)
     }
 
     async fn add_space(&self, sample: &mut Sample, member: Option<&Member>, until_done: bool) {
-        let Some(member) = member else { return };
-        let prefix = bytes(&self.prefix);
-        match measure(member, prefix.clone(), until_done).await {
-            Ok(measured) => sample.space = Some(Space { prefix, measured }),
-            Err(cause) => sample.missing.push(cause),
+        if let Some(member) = member {
+            keystead_top::add_space(sample, member, bytes(&self.prefix), until_done, report).await;
         }
     }
 }
 
-/// Asks a member for the space below a prefix, and with `until_done` repeats that while it measures.
-async fn measure(
-    member: &Member,
-    prefix: Bytes,
-    until_done: bool,
-) -> Result<SpaceResponse, String> {
-    let (request, mut was_reported) = (SpaceRequest { prefix }, false);
-    loop {
-        let space = member.read::<SpaceResponse>(SPACE, &request).await;
-        let space = space.map_err(|error| {
-            format!(
-                "{} cannot measure the store: {}",
-                member.name, error.message
-            )
-        })?;
-        if space.done || !until_done {
-            return Ok(space);
-        }
-        if !mem::replace(&mut was_reported, true) {
-            report(&format!("{} is measuring the store", member.name));
+impl From<Error> for CommandError {
+    fn from(error: Error) -> CommandError {
+        match error {
+            Error::Cluster(error) => error.into(),
+            Error::NoResponse(message) => CommandError::new(Exit::Error, message),
         }
     }
 }

@@ -1,9 +1,10 @@
 //! Formats a sample of `top` as JSON. Keys are strings, with `\xNN` escapes for bytes that are not text.
 
 use keystead_proto::top::Usage;
+use keystead_top::{ClientRates, PathRates, Sample, Space};
 use serde_json::{Value, json};
 
-use super::{ClientRates, PathRates, Sample, Space, name};
+use super::name;
 
 pub(super) fn sample(sample: &Sample, limit: usize, as_hex: bool) -> String {
     let paths = sample.paths.iter().take(limit);

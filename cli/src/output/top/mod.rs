@@ -5,8 +5,7 @@ mod view;
 
 use std::io::Write as _;
 
-use keystead_client::bytes::Bytes;
-use keystead_proto::top::SpaceResponse;
+use keystead_top::Sample;
 use terminal_size::{Height, Width, terminal_size};
 
 use super::{Format, Printer, write_line};
@@ -15,82 +14,6 @@ use crate::terminal::Output;
 
 /// The rows of a table where no terminal limits them.
 const DEFAULT_ROWS: usize = 20;
-
-/// The load of a cluster at one moment.
-#[derive(Default)]
-pub struct Sample {
-    /// The names of the members whose clients are counted.
-    pub members: Vec<String>,
-    /// Messages that explain which data is missing from the sample.
-    pub missing: Vec<String>,
-    /// The busiest first.
-    pub clients: Vec<ClientRates>,
-    /// The busiest first.
-    pub paths: Vec<PathRates>,
-    pub space: Option<Space>,
-}
-
-/// The load of one client, summed over all members. Floating-point fields are rates per second.
-#[derive(Default)]
-pub struct ClientRates {
-    /// Empty for the sum of the clients that are not listed.
-    pub host: String,
-    /// 0 for a sum of connections.
-    pub port: u32,
-    pub user: String,
-    pub program: String,
-    pub members: Vec<String>,
-    pub connections: u64,
-    pub calls: f64,
-    pub errors: f64,
-    pub received_bytes: f64,
-    pub sent_bytes: f64,
-    pub watches: u64,
-    pub granted_leases: u64,
-    pub renewed_leases: u64,
-}
-
-/// The per-second load on a key or a prefix, summed over all members.
-#[derive(Default)]
-pub struct PathRates {
-    /// Empty for all keys that are not listed.
-    pub path: Bytes,
-    pub reads: f64,
-    pub writes: f64,
-    pub bytes: f64,
-}
-
-/// The storage usage under a prefix.
-pub struct Space {
-    pub prefix: Bytes,
-    pub measured: SpaceResponse,
-}
-
-impl Sample {
-    /// An empty sample that reports only why no member responded.
-    pub fn failed(cause: &str) -> Sample {
-        Sample {
-            missing: vec![format!("No member responds: {cause}")],
-            ..Sample::default()
-        }
-    }
-
-    /// Keeps the earlier measurement while the member makes a new one.
-    pub fn with_space_of(mut self, earlier: Sample) -> Sample {
-        if self.space.as_ref().is_some_and(|it| !it.measured.done) {
-            let done = earlier.space.filter(|it| it.measured.done);
-            self.space = done.or(self.space);
-        }
-        self
-    }
-}
-
-impl ClientRates {
-    /// A client usually renews the leases that it was granted, so their sum would count them twice.
-    pub fn leases(&self) -> u64 {
-        self.granted_leases.max(self.renewed_leases)
-    }
-}
 
 impl Printer {
     /// Refuses the formats in which `top` prints nothing.

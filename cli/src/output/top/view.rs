@@ -4,9 +4,10 @@
 use anstyle::{AnsiColor, Style};
 use keystead_proto::top::Usage;
 use keystead_status::percent;
+use keystead_top::{ClientRates, PathRates, Sample, Space};
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
-use super::{ClientRates, PathRates, Sample, Space, name};
+use super::name;
 use crate::go_format::size;
 
 const BOLD: Style = Style::new().bold();

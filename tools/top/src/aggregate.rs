@@ -2,18 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use clap::ValueEnum;
 use keystead_proto::top::LoadResponse;
 
 use super::members::Member;
-use crate::output::top::{ClientRates, PathRates, Sample};
+use crate::sample::{ClientRates, PathRates, Sample};
 
-/// What the busiest client has most of.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Order {
+/// The sort order of the clients.
+#[derive(Clone, Copy)]
+pub enum Order {
+    /// By calls per second.
     Calls,
+    /// By bytes per second. It also applies to the keys.
     Bytes,
+    /// By open watches.
     Watches,
+    /// By leases.
     Leases,
 }
 

@@ -9,21 +9,20 @@ use keystead_client::{CallOptions, Client, ConnectOptions, Kind};
 use keystead_status::{Role, Status, may_call};
 use prost::Message;
 
-use crate::command_error::{CommandError, Exit, Result};
-use crate::context::Context;
+use crate::error::Error;
 
 /// What a user of etcd can do instead.
 const WITHOUT_TOP: &str = "`keystead endpoint status` shows the size of the store, `keystead ui` that of each prefix \
                            without its history, and /metrics the calls of each method";
 
 /// Keeps a connection to each address.
-pub(super) struct Members<'a> {
-    context: &'a Context,
+pub struct Members<'a> {
+    options: &'a ConnectOptions,
     clients: HashMap<String, Client>,
 }
 
 /// A member, and its client or why there is none.
-pub(super) struct Member {
+pub struct Member {
     pub(super) name: String,
     pub(super) is_learner: bool,
     client: Result<Client, Failure>,
@@ -45,14 +44,18 @@ pub(super) struct Answers<'a, A> {
 }
 
 impl<'a> Members<'a> {
-    pub(super) fn new(context: &'a Context) -> Self {
+    /// Connects to nothing yet. `options` has the user's endpoints and credentials.
+    pub fn new(options: &'a ConnectOptions) -> Self {
         let clients = HashMap::new();
-        Self { context, clients }
+        Self { options, clients }
     }
 
     /// Lists the members that have started, by name.
-    pub(super) async fn find(&mut self) -> Result<Vec<Member>> {
-        let given = &self.context.options.endpoints;
+    ///
+    /// # Errors
+    /// No endpoint returns the member list.
+    pub async fn find(&mut self) -> Result<Vec<Member>, Error> {
+        let given = &self.options.endpoints;
         let mut asked = self.ask(given.clone()).await;
         let mut listed = list(&asked).await?;
         listed.retain(|member| !member.client_urls.is_empty());
@@ -108,7 +111,7 @@ impl<'a> Members<'a> {
         if let Some(client) = self.clients.get(address) {
             return Ok(client.clone());
         }
-        let options = &self.context.options;
+        let options = self.options;
         let client = Client::lazy(ConnectOptions {
             endpoints: vec![address.to_owned()],
             sync_interval: None,
@@ -135,7 +138,7 @@ struct Found {
 }
 
 /// Reads the member list at one of the addresses. A further connection would be among those that `top` shows or closes.
-async fn list(asked: &Asked) -> Result<Vec<keystead_client::Member>> {
+async fn list(asked: &Asked) -> Result<Vec<keystead_client::Member>, Error> {
     let mut outcomes = Vec::from_iter(asked.values());
     // The endpoints may also name the standby of a cluster.
     outcomes.sort_by_key(|it| it.as_ref().is_ok_and(|found| found.role != Role::Primary));
@@ -149,8 +152,8 @@ async fn list(asked: &Asked) -> Result<Vec<keystead_client::Member>> {
             Err(failure) => failure.clone(),
         };
     }
-    let plain = || CommandError::new(Exit::Error, last.message);
-    Err(last.error.map_or_else(plain, CommandError::from))
+    let plain = || Error::NoResponse(last.message);
+    Err(last.error.map_or_else(plain, Error::Cluster))
 }
 
 impl Member {
@@ -193,7 +196,10 @@ impl<'a, A> Answers<'a, A> {
     ///
     /// # Errors
     /// No member has answered.
-    pub(super) fn of(members: &'a [Member], outcomes: Vec<Result<A, Failure>>) -> Result<Self> {
+    pub(super) fn of(
+        members: &'a [Member],
+        outcomes: Vec<Result<A, Failure>>,
+    ) -> Result<Self, Error> {
         let (mut answered, mut failed) = (Vec::new(), Vec::new());
         for (member, outcome) in members.iter().zip(outcomes) {
             match outcome {
@@ -225,6 +231,6 @@ impl<'a, A> Answers<'a, A> {
         } else {
             missing.join("; ")
         };
-        Err(CommandError::new(Exit::Error, message))
+        Err(Error::NoResponse(message))
     }
 }
