@@ -9,13 +9,13 @@ use prost::Message;
 
 use crate::channel::{Boxed, Channel, DrivenBy, Rpc};
 use crate::error::Result;
-use crate::lock::queue_log::QueueWatches;
 use crate::namespace::Namespace;
+use crate::once_slots::Slots;
 use crate::options::{CallOptions, ConnectOptions};
 use crate::process::Process;
 use crate::session::shared::Sessions;
 use crate::session::task::SessionHandle;
-use crate::txn::slots::Slots;
+use crate::wait_queue::deletions::QueueWatches;
 use crate::watch::stream::StreamHandles;
 
 /// A client of one cluster. Clones are cheap and share the connection.

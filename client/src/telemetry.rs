@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::{Kind, Outcome};
-use crate::session::state::SessionState;
+use crate::session_state::SessionState;
 
 /// Receives telemetry events. The methods are called synchronously on the task that caused the event, so they must not
 /// block, panic or call the client. The default implementations do nothing.

@@ -19,10 +19,12 @@ pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
 use crate::budget;
-use crate::standby::replicator::Replicator;
+use crate::replicator::Replicator;
 
 /// The etcd release that this member behaves like and reports by default.
 pub const REPORTED_VERSION: &str = "3.6.16";
+/// The version of etcd's storage schema that the data corresponds to. Status reports it.
+pub(crate) const STORAGE_VERSION: &str = "3.6.0";
 
 /// The URL at which a member serves clients, unless it is given another.
 pub const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";

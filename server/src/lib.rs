@@ -22,12 +22,17 @@ mod compactor;
 pub mod config;
 mod corruption;
 pub mod error;
+mod exporter;
+mod history_warning;
 mod http;
 pub mod lease;
+mod lifecycle;
+mod log_text;
 mod member;
 pub mod metrics;
 pub mod net;
 pub mod offline;
+mod replicator;
 mod rpc;
 mod service;
 pub mod snapshot;
@@ -38,11 +43,13 @@ mod threads;
 mod top;
 pub mod watch;
 
+pub use cluster::leader_request::answer_about_leases;
 pub use cluster::member_attributes::OtherMembersData;
+pub use cluster::renewals::Renewals;
 pub use config::{Config, REPORTED_VERSION};
 pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError, SelfSigned};
 /// Makes any panic end the process. See [`keystead_storage::halt::abort_on_panic`].
 pub use keystead_storage::halt::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
-pub use member::running_member::{Removal, RunningMember, StartError};
+pub use lifecycle::running_member::{Removal, RunningMember, StartError};

@@ -18,7 +18,7 @@ pub use keystead_mvcc::{Defragmented, HashKv};
 pub use keystead_raft::{Recovery, RecoveryError};
 
 use crate::config::Config;
-use crate::member::peer_tls;
+use crate::lifecycle::peer_tls;
 use crate::snapshot::{self, FileError, Progress, Restore, RestoreError};
 
 /// Where etcd has its database in a data directory. Runbooks name a member's data by this path.

@@ -1,6 +1,9 @@
 //! What the metrics and the JSON gateway know about a gRPC method. The methods are listed once, in
 //! `service/routes.rs`.
 
+/// The length of the prefix of each gRPC message.
+pub(crate) const PREFIX_BYTES: usize = 5;
+
 /// A gRPC method that the member serves.
 pub(crate) struct Rpc {
     /// The path of its calls: `/service/method`.

@@ -8,7 +8,7 @@ use tonic::Code;
 use super::contents::{Contents, Keys, detached_copy};
 use crate::error::{Error, Kind, Result, is_refusal};
 use crate::watch::notice::{Event, Notice, ResetCause};
-use crate::watch::watcher::Watcher;
+use crate::watcher::Watcher;
 
 /// The watch of a cache, and the keys that it keeps up to date.
 pub(super) struct Reflector {

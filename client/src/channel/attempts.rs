@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
+use super::classification::Classification;
 use super::connection::{Connection, Head};
 use super::{Channel, Effect, Failure, frame};
 use crate::backoff::ATTEMPTS;
-use crate::classification::Classification;
 use crate::error::Outcome;
 use crate::telemetry::{self, Failed};
 

@@ -8,9 +8,9 @@ use keystead_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 
 use super::attempts::Attempt;
 use super::auth::{Auth, Token};
+use super::classification::Classification;
 use super::connection::Head;
 use super::{Channel, DrivenBy, Effect, Failure, frame, rpc};
-use crate::classification::Classification;
 
 /// How often a call requests a new token before it returns the server's refusal. Every change to users or roles
 /// invalidates all tokens at once.

@@ -17,6 +17,7 @@ mod address;
 mod attempts;
 mod auth;
 mod balancer;
+mod classification;
 mod connection;
 mod dial;
 mod failure;

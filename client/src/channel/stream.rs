@@ -10,11 +10,11 @@ use prost::Message;
 
 use super::auth::{Auth, Token};
 use super::balancer::Balancer;
+use super::classification::Classification;
 use super::connection::{Answers, Connection, RawStream};
 use super::failure::Failure;
 use super::frame;
 use super::rpc::Effect;
-use crate::classification::Classification;
 use crate::error::{Error, Result};
 
 /// The sending half. Dropping both halves resets the stream.

@@ -13,12 +13,12 @@ use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range};
+use crate::lease::session::Session;
+use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::guard::Guard;
 use crate::lock::queue;
 use crate::lock::queue_entry::oldest_entries;
-use crate::session::Session;
-use crate::session::source::SessionSource;
 use crate::txn::Txn;
 
 /// A named election. Candidates become leader in the order in which they campaigned. Candidates of a Go

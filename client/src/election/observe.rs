@@ -12,7 +12,7 @@ use crate::key_range::KeyRange;
 use crate::lock::queue;
 use crate::watch::Watch;
 use crate::watch::notice::{Event, EventKind, Notice};
-use crate::watch::watcher::Watcher;
+use crate::watcher::Watcher;
 
 /// What an observer reports.
 #[derive(Clone, Debug, PartialEq)]

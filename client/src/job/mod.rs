@@ -30,7 +30,7 @@ use bytes::Bytes;
 
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
-use crate::lease::ttl_secs;
+use crate::ttl::ttl_secs;
 use cron::Cron;
 use protocol::Definition;
 use record::{PREFIX, key};

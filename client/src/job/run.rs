@@ -9,10 +9,10 @@ use super::protocol;
 use super::record::{JobResult, Record};
 use crate::client::Client;
 use crate::error::Result;
+use crate::lease::session::Session;
+use crate::lease::session_source::DEFAULT_TTL;
 use crate::lock::tenure::{KeyChange, Tenure};
-use crate::session::Session;
-use crate::session::source::DEFAULT_TTL;
-use crate::session::state::{Loss, SessionState};
+use crate::session_state::{Loss, SessionState};
 
 /// A run of a [`Job`](super::Job), which this process has to itself. Finish it with its result. If it is dropped
 /// instead, or the process dies, the job counts as died. Stop its work when [`JobRun::lost`] returns.

@@ -10,11 +10,11 @@ use super::record::Record;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::Result;
-use crate::kv::swap::{Change, Expected, Swap};
 use crate::lease::grant::Granted;
+use crate::lease::session::Session;
 use crate::lease::time_to_live::TimeToLive;
 use crate::process::Process;
-use crate::session::Session;
+use crate::txn::swap::{Change, Expected, Swap};
 
 pub(super) trait Store {
     /// A lease that is kept alive until it is closed or dropped.

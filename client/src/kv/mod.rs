@@ -7,5 +7,3 @@ pub(crate) mod get;
 pub(crate) mod put;
 pub(crate) mod range;
 pub(crate) mod scan;
-pub(crate) mod swap;
-pub(crate) mod update;

@@ -8,7 +8,7 @@ use crate::channel::rpc;
 use crate::client::Client;
 use crate::error::Result;
 use crate::header::Header;
-use crate::lease::{ttl, ttl_secs};
+use crate::ttl::{ttl_duration, ttl_secs};
 
 /// The options for a new lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Client {
         Ok(Granted {
             header: answer.header.into(),
             lease: answer.id,
-            ttl: ttl(answer.ttl),
+            ttl: ttl_duration(answer.ttl),
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::channel::{RENEWALS, rpc};
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
 use crate::header::Header;
-use crate::lease::ttl;
+use crate::ttl::ttl_duration;
 
 /// The response to a keepalive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl Client {
         match receiver.next().await? {
             Some(answer) if answer.ttl > 0 => Ok(KeptAlive {
                 header: answer.header.into(),
-                ttl: ttl(answer.ttl),
+                ttl: ttl_duration(answer.ttl),
             }),
             Some(_) => Err(Error::local(
                 Kind::LeaseNotFound,

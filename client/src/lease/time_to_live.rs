@@ -9,7 +9,7 @@ use crate::channel::rpc;
 use crate::client::Client;
 use crate::error::Result;
 use crate::header::Header;
-use crate::lease::ttl;
+use crate::ttl::ttl_duration;
 
 /// The state of a lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,8 +53,8 @@ impl Client {
             lease: answer.id,
             // The TTL is -1 for a lease that does not exist. It may also be negative for one that has expired but is
             // not revoked yet.
-            remaining: (answer.granted_ttl > 0).then(|| ttl(answer.ttl)),
-            granted: ttl(answer.granted_ttl),
+            remaining: (answer.granted_ttl > 0).then(|| ttl_duration(answer.ttl)),
+            granted: ttl_duration(answer.granted_ttl),
             keys,
         })
     }

@@ -12,7 +12,6 @@ use tokio::time::sleep;
 
 use super::guard::Guard;
 use super::queue_entry::{LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, remove_key};
-use super::turn::Place;
 use super::value::stated_permits;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
@@ -20,13 +19,14 @@ use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range};
+use crate::lease::session_source::SessionSource;
 use crate::session::names::Name;
-use crate::session::source::SessionSource;
-use crate::session::state::Loss;
 use crate::session::task::{SessionHandle, session_lost};
+use crate::session_state::Loss;
 use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
+use crate::wait_queue::position::Place;
 
 /// What to do when the lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use crate::error::{Error, Kind, Outcome, Result};
 use crate::key_range::KeyRange;
 use crate::kv::put::{Put, PutResult};
 use crate::kv::range::Range;
-use crate::session::state::{Loss, SessionState};
+use crate::session_state::{Loss, SessionState};
 use crate::txn::compare::Compare;
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 

@@ -1,6 +1,6 @@
 //! Locks that detect their loss. `acquisition` adds a key to the lock's queue and waits for its turn, `queue_entry` is
 //! that key, `value` is what it stores, and `guard` is what the holder gets. `queue_watch` reports the deletions in a
-//! queue, and `turn` derives the owner from them. `wait` waits for a single change. An election uses the same queue, with
+//! queue, and `wait_queue` derives the owner from them. `wait` waits for a single change. An election uses the same queue, with
 //! its candidates' values. `list` shows the queues. `tenure` notifies a holder of its loss, and `handover` lets an
 //! operator take a lock away.
 
@@ -9,10 +9,8 @@ pub(crate) mod guard;
 pub(crate) mod handover;
 pub(crate) mod list;
 pub(crate) mod queue_entry;
-pub(crate) mod queue_log;
 mod queue_watch;
 pub(crate) mod tenure;
-mod turn;
 pub(crate) mod value;
 pub(crate) mod wait;
 
@@ -24,8 +22,8 @@ use tonic::Code;
 
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
-use crate::session::Session;
-use crate::session::source::SessionSource;
+use crate::lease::session::Session;
+use crate::lease::session_source::SessionSource;
 use crate::txn::Txn;
 use acquisition::{AcquireRequest, WhenHeld, acquire};
 use guard::Guard;

@@ -11,7 +11,6 @@ use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 use tonic::Code;
 
-use super::turn::{Ahead, Place};
 use super::value::stated_permits;
 use super::wait::until_deleted;
 use crate::backoff::ATTEMPTS;
@@ -22,10 +21,11 @@ use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::range::{Order, Range, Sort, SortBy};
 use crate::session::names::Name;
-use crate::session::state::Loss;
 use crate::session::task::SessionHandle;
+use crate::session_state::Loss;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn};
+use crate::wait_queue::position::{Ahead, Place};
 
 /// How long a server may take to apply a request with an unknown outcome. etcd gives up on a proposal after seven
 /// seconds; the rest allows for a member that was paused.

@@ -13,11 +13,11 @@ use bytes::Bytes;
 use tokio::sync::watch::{Sender, channel};
 use tokio::time::timeout;
 
-use super::queue_log::{Deletions, Log, Queue, QueueWatches};
-use super::turn::Deletion;
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
+use crate::wait_queue::deletions::{Deletions, Log, Queue, QueueWatches};
+use crate::wait_queue::position::Deletion;
 use crate::watch::notice::Notice;
 use crate::watch::{OnGap, Watch};
 

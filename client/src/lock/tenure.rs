@@ -14,8 +14,8 @@ use crate::client::Client;
 use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
 use crate::session::clock::Moment;
-use crate::session::state::{Loss, SessionState};
 use crate::session::task::SessionHandle;
+use crate::session_state::{Loss, SessionState};
 use crate::watch::Watch;
 use crate::watch::notice::{EventKind, Notice, ResetCause};
 

@@ -9,9 +9,9 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::kv::range::Range;
-use crate::kv::swap::{Change, Expected, Swap};
 use crate::lock::wait::until_deleted;
 use crate::time_limit::TimeLimit;
+use crate::txn::swap::{Change, Expected, Swap};
 
 /// A named barrier. Its key has no lease, so it remains until a client releases it. It is compatible with Go's
 /// `recipes.Barrier`.

@@ -10,12 +10,12 @@ use tokio::time::sleep;
 
 use crate::client::Client;
 use crate::error::{Error, Result};
+use crate::lease::session::Session;
+use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::value::{Sharing, value};
 use crate::lock::{LockGuard, queue};
 use crate::process::Process;
-use crate::session::Session;
-use crate::session::source::SessionSource;
 use crate::txn::Txn;
 
 /// A read that has waited this long checks whether it may be waiting for itself. Shorter waits cost no request.

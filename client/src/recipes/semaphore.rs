@@ -7,11 +7,11 @@ use bytes::Bytes;
 
 use crate::client::Client;
 use crate::error::{Error, Result};
+use crate::lease::session::Session;
+use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::value::{Sharing, value};
 use crate::lock::{LockGuard, queue};
-use crate::session::Session;
-use crate::session::source::SessionSource;
 use crate::txn::Txn;
 
 /// A named semaphore. Requests are served in order. If clients specify different numbers of permits, a request also

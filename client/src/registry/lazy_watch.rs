@@ -5,7 +5,7 @@ use crate::error::{Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::watch::Watch;
 use crate::watch::notice::Notice;
-use crate::watch::watcher::Watcher;
+use crate::watcher::Watcher;
 
 /// A watch of some keys of a claim.
 pub(super) struct LazyWatch {

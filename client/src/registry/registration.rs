@@ -16,10 +16,10 @@ use super::subject::Subject;
 use super::task::RegistrationTask;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
+use crate::lease::session_source::DEFAULT_TTL;
 use crate::mutex::Mutex;
-use crate::session::source::DEFAULT_TTL;
-use crate::session::state::Loss;
 use crate::session::task::session_lost;
+use crate::session_state::Loss;
 
 const CLIENT_CLOSED: &str = "the client was closed";
 

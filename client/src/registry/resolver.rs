@@ -14,8 +14,8 @@ use crate::cache::Cache;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::key_range::KeyRange;
+use crate::lease::session_source::DEFAULT_TTL;
 use crate::mutex::Mutex;
-use crate::session::source::DEFAULT_TTL;
 
 /// Which service to follow, and how to choose among its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]

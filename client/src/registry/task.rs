@@ -17,9 +17,9 @@ use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
-use crate::session::source::SessionSource;
-use crate::session::state::Loss;
+use crate::lease::session_source::SessionSource;
 use crate::session::task::SessionHandle;
+use crate::session_state::Loss;
 
 /// The task of a registration.
 pub(super) struct RegistrationTask {

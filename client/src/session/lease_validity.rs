@@ -14,9 +14,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::clock::Moment;
-use super::state::{Loss, SessionState};
 use crate::header::Header;
 use crate::mutex::Mutex;
+use crate::session_state::{Loss, SessionState};
 use crate::telemetry::{SessionChange, Sink};
 
 /// How late the renewing task may run before the process counts as paused.

@@ -1,4 +1,5 @@
-//! Sessions: leases that are kept alive, and the keys that this process holds through them.
+//! Sessions: leases that are kept alive, and the keys that this process holds through them. The public handle is in
+//! `lease/session.rs`.
 //!
 //! ```text
 //!   Session ──┐                                   ┌─► KeepaliveStreams: one stream for many leases
@@ -6,7 +7,7 @@
 //!   jobs ─────┘    └─► LeaseValidity: the state   └─► revokes the lease at the end
 //! ```
 //!
-//! All users of a session hold its [`SessionHandle`]. When the last reference is dropped, the task revokes the lease.
+//! All users of a session hold its `SessionHandle`. When the last reference is dropped, the task revokes the lease.
 //! Dropping a guard or a session therefore never waits; it only sends the task an order.
 
 pub(crate) mod clock;
@@ -14,130 +15,4 @@ pub(crate) mod lease_validity;
 pub(crate) mod names;
 mod renewal;
 pub(crate) mod shared;
-pub(crate) mod source;
-pub(crate) mod state;
 pub(crate) mod task;
-
-use std::sync::Arc;
-use std::time::Duration;
-
-use bytes::Bytes;
-
-use crate::client::Client;
-use crate::error::Result;
-use crate::kv::put::{Put, PutResult};
-use state::{Loss, SessionState};
-use task::SessionHandle;
-
-/// A lease that is kept alive as long as there is a clone of this value, or a guard of a lock or an election that was
-/// acquired with it. When the last one is dropped, the lease is revoked in the background. Its keys are then deleted,
-/// and clients that waited for them continue.
-///
-/// ```no_run
-/// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
-/// # use std::time::Duration;
-/// let session = client.session(Duration::from_secs(10)).await?;
-/// session.put_ephemeral("workers/7", "here").await?;
-/// tokio::select! {
-///     loss = session.lost() => println!("the session was lost: {loss}"),
-///     () = tokio::time::sleep(Duration::from_secs(60)) => session.close().await?,
-/// }
-/// # Ok(())
-/// # }
-/// ```
-#[derive(Clone)]
-pub struct Session {
-    client: Client,
-    handle: Arc<SessionHandle>,
-}
-
-impl Session {
-    pub(crate) fn new(client: Client, handle: Arc<SessionHandle>) -> Session {
-        Session { client, handle }
-    }
-
-    pub(crate) fn handle(&self) -> &Arc<SessionHandle> {
-        &self.handle
-    }
-
-    /// The id of the lease.
-    pub fn lease(&self) -> i64 {
-        self.handle.validity().lease()
-    }
-
-    /// The TTL that the server granted.
-    pub fn ttl(&self) -> Duration {
-        self.handle.validity().ttl()
-    }
-
-    /// The current state, according to the local clock. Makes no call to the server.
-    pub fn state(&self) -> SessionState {
-        self.handle.validity().state()
-    }
-
-    /// How long the session remains valid if no further renewal succeeds; zero when it is lost.
-    pub fn remaining(&self) -> Duration {
-        self.handle.validity().remaining_at(clock::Moment::now())
-    }
-
-    /// Waits until the session is lost and returns the reason. Unless the process was paused, this happens before the
-    /// server expires the lease.
-    pub async fn lost(&self) -> Loss {
-        self.handle.validity().lost().await
-    }
-
-    /// Waits until the state differs from `seen`, and returns it.
-    pub async fn changed(&self, seen: SessionState) -> SessionState {
-        let mut states = self.handle.validity().watch();
-        loop {
-            let state = *states.borrow_and_update();
-            if state != seen {
-                return state;
-            }
-            // The sender lives as long as `self`, so the channel is open.
-            let _ = states.changed().await;
-        }
-    }
-
-    /// Writes a key that is deleted when the session ends.
-    ///
-    /// # Errors
-    /// `LeaseNotFound`: the session has ended. Otherwise see [`Client::put_with`].
-    pub async fn put_ephemeral(
-        &self,
-        key: impl Into<Bytes>,
-        value: impl Into<Bytes>,
-    ) -> Result<PutResult> {
-        self.handle.usable()?;
-        let put = Put {
-            lease: self.lease(),
-            ..Put::new(key, value)
-        };
-        let done = self.client.put_with(put).await?;
-        self.handle
-            .validity()
-            .observe_revision(done.header.revision);
-        Ok(done)
-    }
-
-    /// Closes the session and revokes its lease. The state is immediately `Lost(Revoked)` for all clones and guards. If
-    /// the future is dropped, the lease is revoked in the background.
-    ///
-    /// # Errors
-    /// The lease could not be revoked yet. After an outage the client revokes it as soon as it reconnects.
-    pub async fn close(&self) -> Result<()> {
-        self.handle.close().await
-    }
-}
-
-impl Client {
-    /// Grants a lease of `ttl` and keeps it alive.
-    ///
-    /// # Errors
-    /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to respond. Otherwise see
-    /// [`Client::grant`].
-    pub async fn session(&self, ttl: Duration) -> Result<Session> {
-        let handle = self.start_session(ttl).await?;
-        Ok(Session::new(self.clone(), handle))
-    }
-}

@@ -16,9 +16,9 @@ use super::lease_validity::LeaseValidity;
 use crate::backoff::ATTEMPTS;
 use crate::channel::{Channel, Receiver, Sender, rpc};
 use crate::error::{Error, Kind, Result};
-use crate::lease::ttl;
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
+use crate::ttl::ttl_duration;
 
 /// The most leases on one stream. A server processes the messages of a stream in sequence, so a slow one delays at most
 /// this many.
@@ -347,7 +347,7 @@ impl Task {
         let Some(PendingRenewal { sent, revision }) = entry.pending.take() else {
             return never;
         };
-        let ttl = ttl(answer.ttl);
+        let ttl = ttl_duration(answer.ttl);
         if ttl.is_zero() {
             entry.validity.unknown(answer.header.into(), revision, now);
             self.leases.remove(&answer.id);

@@ -14,13 +14,13 @@ use tonic::Code;
 use super::clock::Moment;
 use super::lease_validity::LeaseValidity;
 use super::renewal::KeepaliveStreams;
-use super::state::Loss;
 use super::task::{SessionHandle, session_lost};
 use crate::channel::{Boxed, Channel, rpc};
 use crate::error::{Error, Kind, Outcome, Result};
-use crate::lease::{self, ttl_secs};
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
+use crate::session_state::Loss;
+use crate::ttl::{ttl_duration, ttl_secs};
 
 /// How often a new session asks for a lease. The first request may have waited for a connection, the second for an
 /// election; a third late response means that the TTL is too short for this cluster.
@@ -77,7 +77,7 @@ impl Sessions {
             let sink = channel.sink().clone();
             let validity = LeaseValidity::new(
                 granted.id,
-                lease::ttl(granted.ttl),
+                ttl_duration(granted.ttl),
                 sent,
                 granted.header.into(),
                 sink,
@@ -121,7 +121,7 @@ impl Sessions {
     }
 
     /// The shared session with this TTL, which is started if necessary.
-    pub(super) async fn shared(
+    pub(crate) async fn shared(
         self: &Arc<Self>,
         channel: &Channel,
         call: CallOptions,
@@ -184,7 +184,7 @@ async fn fresh_lease(
             }
             granted => granted?,
         };
-        if sent.until(Moment::now()) < lease::ttl(granted.ttl) / 2 {
+        if sent.until(Moment::now()) < ttl_duration(granted.ttl) / 2 {
             return Ok((granted, sent));
         }
     }

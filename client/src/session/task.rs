@@ -15,11 +15,11 @@ use tonic::Code;
 use super::lease_validity::LeaseValidity;
 use super::names::Names;
 use super::renewal::KeepaliveGuard;
-use super::state::Loss;
 use crate::backoff::ATTEMPTS;
 use crate::channel::{Channel, rpc};
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::options::CallOptions;
+use crate::session_state::Loss;
 
 /// An acquisition or a release that runs in the session's task.
 type Job = Pin<Box<dyn Future<Output = ()> + Send>>;

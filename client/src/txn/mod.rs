@@ -2,8 +2,9 @@
 
 pub(crate) mod compare;
 pub(crate) mod once;
-pub(crate) mod slots;
 pub(crate) mod stm;
+pub(crate) mod swap;
+pub(crate) mod update;
 
 use keystead_proto::etcdserverpb::request_op::Request;
 use keystead_proto::etcdserverpb::response_op::Response;

@@ -24,8 +24,8 @@ use crate::header::Header;
 use crate::key_range::KeyRange;
 use crate::kv::put::{Put, PutResult};
 use crate::kv::range::Range;
+use crate::once_slots::{Slot, SlotKey};
 use crate::txn::compare::{Compare, Relation};
-use crate::txn::slots::{Slot, SlotKey};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 
 /// The most operations in a list. etcd allows 128 by default; the transaction is nested in another one, and the slot

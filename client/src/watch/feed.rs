@@ -26,7 +26,7 @@ use crate::error::{Error, Kind, is_refusal};
 use crate::mutex::Mutex;
 
 /// A watch and its buffer.
-pub(super) struct Feed {
+pub(crate) struct Feed {
     /// Identifies the watch within its stream task.
     pub number: u64,
     /// Set while the feed is queued for the stream task to examine.
@@ -41,7 +41,7 @@ pub(super) struct Feed {
 
 /// Options of the watch that the client applies itself.
 #[derive(Clone, Copy)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     pub buffer_bytes: usize,
     pub progress: bool,
     /// End the watch at a gap instead of reading the state.
@@ -94,7 +94,7 @@ enum Phase {
 }
 
 /// What the watcher does next when its buffer was empty.
-pub(super) enum Idle {
+pub(crate) enum Idle {
     /// A notice has arrived in the meantime.
     Take,
     /// Read the state to close a gap.
@@ -310,7 +310,7 @@ impl Feed {
     }
 
     /// Cancels the watch with an error. Buffered notices can still be taken.
-    pub(super) fn end(&self, error: Error) {
+    pub(crate) fn end(&self, error: Error) {
         let mut state = self.state.lock();
         if matches!(state.phase, Phase::Ended(_)) {
             return;
@@ -336,7 +336,7 @@ impl Feed {
     // Called by the watcher.
 
     /// The earliest time to read the state again after a refusal.
-    pub(super) fn retry_at(&self) -> Option<Instant> {
+    pub(crate) fn retry_at(&self) -> Option<Instant> {
         self.state.lock().refusals.map(|(_, retry_at)| retry_at)
     }
 
@@ -344,7 +344,7 @@ impl Feed {
     ///
     /// # Errors
     /// The error with which the server refused the watch.
-    pub(super) async fn started(&self) -> Result<(), Error> {
+    pub(crate) async fn started(&self) -> Result<(), Error> {
         loop {
             let changed = self.changed.notified();
             {
@@ -360,18 +360,18 @@ impl Feed {
     }
 
     /// The latest error that kept the watch off a stream.
-    pub(super) fn failure(&self) -> Option<Error> {
+    pub(crate) fn failure(&self) -> Option<Error> {
         self.state.lock().failure.clone()
     }
 
     /// Resolves when the state may have changed since this call.
-    pub(super) fn changed(&self) -> tokio::sync::futures::Notified<'_> {
+    pub(crate) fn changed(&self) -> tokio::sync::futures::Notified<'_> {
         self.changed.notified()
     }
 
     /// Takes the oldest notice. The flag is true when the stream task must be notified because the full buffer is empty
     /// again.
-    pub(super) fn take(&self) -> Option<(Notice, bool)> {
+    pub(crate) fn take(&self) -> Option<(Notice, bool)> {
         let mut state = self.state.lock();
         let notice = state.pop_front()?;
         let emptied = state.notices.is_empty() && matches!(state.phase, Phase::Full);
@@ -382,7 +382,7 @@ impl Feed {
     }
 
     /// What the watcher must do when `take` returned nothing.
-    pub(super) fn idle(&self) -> Idle {
+    pub(crate) fn idle(&self) -> Idle {
         let mut state = self.state.lock();
         if !state.notices.is_empty() {
             return Idle::Take;
@@ -395,7 +395,7 @@ impl Feed {
     }
 
     /// The cause of the gap that the watcher must close.
-    pub(super) fn open_gap(&self) -> Option<ResetCause> {
+    pub(crate) fn open_gap(&self) -> Option<ResetCause> {
         match self.state.lock().phase {
             Phase::Gap(cause) => Some(cause),
             _ => None,
@@ -404,7 +404,7 @@ impl Feed {
 
     /// The watcher has read a page of the state, which ends an interruption. After the last page, the watch continues
     /// from the revision `closed_at`.
-    pub(super) fn page_read(&self, closed_at: Option<i64>) {
+    pub(crate) fn page_read(&self, closed_at: Option<i64>) {
         let mut state = self.state.lock();
         state.interruption_reported = false;
         state.failure = None;
@@ -419,12 +419,12 @@ impl Feed {
     }
 
     /// Reading the state failed. Returns true when that interruption has not been reported yet.
-    pub(super) fn gap_interrupted(&self) -> bool {
+    pub(crate) fn gap_interrupted(&self) -> bool {
         !std::mem::replace(&mut self.state.lock().interruption_reported, true)
     }
 
     /// Cancels the watch and drops its notices.
-    pub(super) fn cancel(&self) {
+    pub(crate) fn cancel(&self) {
         let mut state = self.state.lock();
         state.phase = Phase::Ended(None);
         state.notices.clear();
@@ -433,7 +433,7 @@ impl Feed {
         self.changed.notify_waiters();
     }
 
-    pub(super) fn lag(&self) -> Lag {
+    pub(crate) fn lag(&self) -> Lag {
         let state = self.state.lock();
         let (revision, current) = match state.waiting_since {
             Some(since) => (state.delivered, since),

@@ -7,18 +7,15 @@
 //! ```
 //!
 //! `stream/` is the only part that talks to the server. `feed.rs` buffers one watch between the stream task and its
-//! watcher, `fragments.rs` reassembles revisions, `resync.rs` closes gaps, and `watcher.rs` is the public handle.
+//! watcher, and `fragments.rs` reassembles revisions. The public handle, which also closes gaps, is in `watcher/`.
 
 pub(crate) mod cancel_reason;
-mod feed;
+pub(crate) mod feed;
 mod fragments;
 #[cfg(test)]
 mod interruption_tests;
-mod known_keys;
 pub mod notice;
-mod resync;
 pub(crate) mod stream;
-pub mod watcher;
 
 use keystead_proto::etcdserverpb::WatchCreateRequest;
 use keystead_proto::etcdserverpb::watch_create_request::FilterType;
@@ -106,7 +103,7 @@ impl Watch {
 
     /// # Errors
     /// `InvalidArgument`: the options contradict each other. `TooLarge`: the keys' names exceed [`MAX_KEY_BYTES`].
-    fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         if self.start_revision < 0 {
             return Err(Error::invalid(
                 "a watch's start_revision must not be negative",
@@ -135,7 +132,7 @@ impl Watch {
         Ok(())
     }
 
-    fn request(&self, namespace: &Namespace) -> WatchCreateRequest {
+    pub(crate) fn request(&self, namespace: &Namespace) -> WatchCreateRequest {
         let keys = namespace.range(self.keys.clone());
         let filters = [
             (self.no_put, FilterType::Noput),
@@ -158,7 +155,7 @@ impl Watch {
         }
     }
 
-    fn buffer_bytes(&self) -> usize {
+    pub(crate) fn buffer_bytes(&self) -> usize {
         match self.buffer_bytes {
             0 => BUFFER_BYTES,
             bytes => bytes,

@@ -120,7 +120,7 @@ impl Event {
 
 impl Notice {
     /// The size in memory.
-    pub(super) fn size_bytes(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         let events = match self {
             Notice::Events { events, .. } => events.iter().map(Event::size_bytes).sum(),
             _ => 0,
@@ -129,7 +129,7 @@ impl Notice {
     }
 
     /// The number of changes or keys in this notice.
-    pub(super) fn changes(&self) -> usize {
+    pub(crate) fn changes(&self) -> usize {
         match self {
             Notice::Events { events, .. } | Notice::Diff { events, .. } => events.len(),
             Notice::Reset { kvs, .. } => kvs.len(),
@@ -138,7 +138,7 @@ impl Notice {
     }
 
     /// Removes the client's namespace from the keys.
-    pub(super) fn strip(mut self, namespace: &Namespace) -> Notice {
+    pub(crate) fn strip(mut self, namespace: &Namespace) -> Notice {
         if let Notice::Events { events, .. } = &mut self {
             for event in events {
                 namespace.strip(&mut event.kv.key);

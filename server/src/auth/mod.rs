@@ -3,16 +3,11 @@
 
 mod algorithm;
 mod caller;
-pub(crate) mod confirmation;
 mod credential;
 mod deleted_users;
-mod identify;
 mod jwt;
 mod keys;
 mod password;
-mod peer_port;
-pub(crate) mod required;
-mod revocation;
 mod simple;
 mod tokens;
 
@@ -24,10 +19,5 @@ pub use jwt::Jwt;
 pub use keys::KeyError;
 pub use password::{DEFAULT_BCRYPT_COST, MAX_BCRYPT_COST, MIN_BCRYPT_COST};
 pub(crate) use password::{PasswordError, Passwords};
-pub(crate) use peer_port::PeerPort;
-pub(crate) use revocation::RevocationTracker;
 pub use tokens::TokenKind;
 pub(crate) use tokens::{NoToken, Tokens};
-
-/// The user and the role that authentication needs.
-const ROOT: &str = "root";

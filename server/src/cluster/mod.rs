@@ -5,3 +5,4 @@ pub(crate) mod change_queue;
 pub(crate) mod leader_request;
 pub(crate) mod member_attributes;
 pub(crate) mod member_changes;
+pub(crate) mod renewals;

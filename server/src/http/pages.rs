@@ -9,10 +9,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{Answer, refuse_other_than_get};
-use crate::config::is_secret_flag;
+use crate::config::{STORAGE_VERSION, is_secret_flag};
+use crate::exporter;
 use crate::member::local_member::LocalMember;
-use crate::metrics;
-use crate::service::STORAGE_VERSION;
 
 /// The versions that etcd reports. The cluster has none until its members have agreed on one.
 #[derive(Serialize)]
@@ -34,7 +33,7 @@ pub(super) fn version(member: &LocalMember, head: &Parts) -> Answer {
 
 /// Answers `/metrics` in Prometheus' text format.
 pub(super) fn metrics(member: &LocalMember) -> Answer {
-    let mut answer = Response::new(metrics::render(member).into());
+    let mut answer = Response::new(exporter::render(member).into());
     answer.headers_mut().insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static(keystead_metrics::CONTENT_TYPE),

@@ -10,8 +10,8 @@ use tokio::time::timeout;
 
 use super::{Answer, query, refuse_other_than_get, text};
 use crate::error::GrpcStatus;
+use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
-use crate::standby::cluster_role::Needs;
 
 /// The checks of `/livez`: the member itself works.
 const LIVE: &[Check] = &[Check::SerializableRead];

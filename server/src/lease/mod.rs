@@ -23,10 +23,8 @@ mod leader_time;
 mod lessor;
 mod metrics;
 mod reaper;
-mod renewals;
 mod revocations;
 
-pub use crate::cluster::leader_request::answer_about_leases as answer;
 pub use checkpointer::{Checkpoint, checkpoint};
 pub use checkpoints::Checkpoints;
 pub use clock::{BootClock, Clock, RunningClock};
@@ -34,5 +32,4 @@ pub use leader_monitor::monitor_leader;
 pub use lessor::{Lessor, Remaining, Renewal};
 pub use metrics::LeaseMetrics;
 pub use reaper::{Revoke, reap};
-pub use renewals::Renewals;
 pub use revocations::Revocations;

@@ -39,7 +39,7 @@ impl Lag {
 }
 
 /// Updates [`LocalMember::is_behind`]. Runs until it is dropped.
-pub(super) async fn monitor(member: Arc<LocalMember>) {
+pub(crate) async fn monitor(member: Arc<LocalMember>) {
     let interval = SHORTEST_INTERVAL.max(member.config.consensus.election_timeout / 2);
     let mut lag = Lag::default();
     loop {

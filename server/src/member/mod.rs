@@ -1,12 +1,8 @@
-//! The member as a whole: its start and stop, and what all its services share.
+//! The state and the rules that all services and background tasks of a member share.
 
-pub(crate) mod apply_observer;
-mod data_owner;
+pub(crate) mod auth;
+pub(crate) mod cluster_role;
 pub(crate) mod header;
-mod lag;
+pub(crate) mod lag;
 pub(crate) mod local_member;
-mod memory;
-pub(crate) mod open_files;
-pub(crate) mod peer_tls;
 pub(crate) mod proposals;
-pub(crate) mod running_member;

@@ -17,8 +17,7 @@ use super::slow_request::{self, Stats};
 use crate::auth::Credential;
 use crate::config::WarnAfter;
 use crate::error::{Code, GrpcStatus};
-use crate::net::grpc::PREFIX_BYTES;
-use crate::rpc::{KvOperation, Streaming};
+use crate::rpc::{KvOperation, PREFIX_BYTES, Streaming};
 use crate::top::{ConnectionLoad, RequestKey, ShardLoad};
 
 /// Counts the calls of one client connection.

@@ -136,12 +136,12 @@ impl ShardCalls {
 }
 
 /// The number of slow reads on all shards.
-pub(super) fn slow_reads(shards: &[Arc<ShardCalls>]) -> u64 {
+pub(crate) fn slow_reads(shards: &[Arc<ShardCalls>]) -> u64 {
     shards.iter().map(|shard| shard.slow_reads.get()).sum()
 }
 
 /// The number of successful ranges on all shards.
-pub(super) fn ranges(shards: &[Arc<ShardCalls>]) -> u64 {
+pub(crate) fn ranges(shards: &[Arc<ShardCalls>]) -> u64 {
     shards
         .iter()
         .map(|shard| shard.ranges[1].read().count())
@@ -149,7 +149,7 @@ pub(super) fn ranges(shards: &[Arc<ShardCalls>]) -> u64 {
 }
 
 /// Collects `grpc_server_*` and etcd's metrics about clients from all shards.
-pub(super) fn collect(shards: &[Arc<ShardCalls>], families: &mut Families) {
+pub(crate) fn collect(shards: &[Arc<ShardCalls>], families: &mut Families) {
     let Some(first) = shards.first() else { return };
     let sum = |count: &dyn Fn(&ShardCalls) -> u64| shards.iter().map(|shard| count(shard)).sum();
     families.counter(

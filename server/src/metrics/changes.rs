@@ -10,7 +10,7 @@ pub(crate) struct ChangeStreams {
     pub(crate) gaps: SharedCounter,
 }
 
-pub(super) fn collect(streams: &ChangeStreams, lags: Vec<u64>, families: &mut Families) {
+pub(crate) fn collect(streams: &ChangeStreams, lags: Vec<u64>, families: &mut Families) {
     families.gauge(
         "keystead_changes_streams",
         "Number of backup agents and standbys that are reading this member's log.",

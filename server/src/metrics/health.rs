@@ -49,7 +49,7 @@ impl HealthChecks {
     }
 }
 
-pub(super) fn collect(checks: &HealthChecks, families: &mut Families) {
+pub(crate) fn collect(checks: &HealthChecks, families: &mut Families) {
     let results = checks.0.lock();
     families.counter(
         "etcd_server_health_success",

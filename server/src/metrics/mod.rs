@@ -1,27 +1,16 @@
 //! The member's metrics for Prometheus. They have the names, types, labels and help texts of etcd's
 //! metrics where those apply, and names with `keystead_` where etcd has none.
 //!
-//! Each thread counts for itself, and [`render`] adds up the counts when Prometheus scrapes them.
+//! Each thread counts for itself, and `exporter/` adds up the counts when Prometheus scrapes them.
 //! Nothing is computed between scrapes. docs/monitoring.md describes the metrics for operators.
 
 mod call_meter;
-mod calls;
-mod certificates;
-mod changes;
-mod disks;
-mod health;
-mod lease;
-mod memory;
-mod network;
-mod process;
-mod queues;
+pub(crate) mod calls;
+pub(crate) mod changes;
+pub(crate) mod health;
 mod refused_call;
-mod render;
-mod server;
 mod shard;
 mod slow_request;
-mod standby;
-mod store;
 
 use std::sync::Arc;
 
@@ -36,7 +25,6 @@ pub use call_meter::ClientMeter;
 pub(crate) use call_meter::{CallMeter, ReceivedMeter};
 #[cfg(test)]
 pub(crate) use calls::ShardCalls;
-pub use render::render;
 pub(crate) use shard::ShardMetrics;
 
 /// Buckets from 10 ms to 164 s.
@@ -48,7 +36,8 @@ static SNAPSHOTS: [u64; 17] = doubling(10_000_000);
 pub struct Metrics {
     /// The counters of each shard, by its number.
     pub(crate) shards: Vec<Arc<ShardMetrics>>,
-    lessor: Arc<Lessor>,
+    /// The source of the metrics of leases.
+    pub(crate) lessor: Arc<Lessor>,
     /// The results of health checks.
     pub(crate) health: HealthChecks,
     /// The duration of hashing the whole store, in nanoseconds.
@@ -85,7 +74,7 @@ impl Metrics {
     }
 
     /// Adds up a counter of all shards.
-    fn sum(&self, count: impl Fn(&ShardMetrics) -> u64) -> u64 {
+    pub(crate) fn sum(&self, count: impl Fn(&ShardMetrics) -> u64) -> u64 {
         self.shards.iter().map(|shard| count(shard)).sum()
     }
 }

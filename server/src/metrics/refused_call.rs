@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use keystead_state::Refusal;
 
 use crate::error::{Code, GrpcStatus};
-use crate::net::rejection::shorten;
+use crate::log_text::shorten;
 
 const CAUSES: [(Refusal, &str); 6] = [
     (

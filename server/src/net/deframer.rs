@@ -8,9 +8,8 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use super::gzip;
 use crate::error::{Code, GrpcStatus};
+use crate::rpc::PREFIX_BYTES;
 
-/// The length of the prefix of each message.
-pub(crate) const PREFIX_BYTES: usize = 5;
 /// The first byte of the prefix of a compressed message.
 const COMPRESSED: u8 = 1;
 

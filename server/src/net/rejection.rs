@@ -5,6 +5,8 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 
+use crate::log_text::shorten;
+
 /// Logs a connection that the member closes, with etcd's text.
 #[cold]
 pub(super) fn connection(remote: Option<SocketAddr>, cause: &dyn Display) {
@@ -32,11 +34,4 @@ fn warn(message: &str, remote: Option<SocketAddr>, cause: &dyn Display) {
         error = shorten(&cause.to_string()),
         "{message}"
     );
-}
-
-/// Cuts a text that a client has chosen, or that quotes one, to a length for the log.
-pub(crate) fn shorten(text: &str) -> &str {
-    const MAX_CHARS: usize = 1000;
-    let end = text.char_indices().nth(MAX_CHARS);
-    end.map_or(text, |(end, _)| &text[..end])
 }

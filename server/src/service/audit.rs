@@ -13,8 +13,8 @@ use keystead_raft::MemberChange;
 use prost::{DecodeError, Message as _};
 
 use crate::error::{Code, GrpcStatus};
+use crate::log_text::shorten;
 use crate::net::grpc::Metadata;
-use crate::net::rejection::shorten;
 
 /// A change that has been asked for. If it is dropped before [`Change::end`], the client has stopped waiting.
 pub(super) struct Change<'a> {

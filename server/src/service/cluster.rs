@@ -15,9 +15,9 @@ use keystead_state::Refusal;
 use super::audit;
 use crate::cluster::member_changes;
 use crate::error::GrpcStatus;
+use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
-use crate::standby::cluster_role::Needs;
 
 /// The Cluster service.
 #[derive(Clone)]

@@ -20,10 +20,10 @@ use super::lock_queue::{
 use super::stream_monitor::StreamMonitor;
 use super::waiting_call::{WaitingCall, answer_unary};
 use crate::error::{Code, GrpcStatus};
+use crate::member::cluster_role::{Needs, RoleMonitor};
 use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
-use crate::standby::cluster_role::{Needs, RoleMonitor};
 use crate::threads::task::spawn_local;
 use crate::watch::{Change, Changes, KeyRange, WaitError};
 

@@ -24,11 +24,11 @@ use super::store_reads::StoreReads;
 use super::{decode, identify, range_answer};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
+use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
 use crate::member::proposals::Proposals;
 use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
-use crate::standby::cluster_role::Needs;
 use crate::threads::task::spawn_local;
 
 /// The record of a write, and the write as a transaction if its answer may have many rows.

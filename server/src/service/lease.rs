@@ -23,13 +23,14 @@ use super::keepalive_reports::{report_delayed, report_refused};
 use super::stream_monitor::StreamMonitor;
 use super::{decode, decode_in_stream, identify};
 use crate::auth::Caller;
+use crate::cluster::renewals::Renewals;
 use crate::error::GrpcStatus;
-use crate::lease::{Lessor, Renewal, Renewals};
+use crate::lease::{Lessor, Renewal};
+use crate::member::cluster_role::{Needs, RoleMonitor};
 use crate::member::local_member::LocalMember;
 use crate::member::proposals::Proposals;
 use crate::net::grpc::{Incoming, Metadata, Outgoing, framed};
 use crate::net::{Call, Responder};
-use crate::standby::cluster_role::{Needs, RoleMonitor};
 use crate::threads::task::spawn_local;
 use crate::top::RenewedLeases;
 

@@ -19,13 +19,11 @@ use prost::Message;
 
 use super::downgrade;
 use crate::auth::Caller;
+use crate::config::STORAGE_VERSION;
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 use crate::threads::low_priority::spawn_low_priority;
-
-/// The version of etcd's storage schema that the data corresponds to. Status reports it.
-pub(crate) const STORAGE_VERSION: &str = "3.6.0";
 
 /// The Maintenance service.
 #[derive(Clone)]

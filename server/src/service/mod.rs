@@ -66,7 +66,6 @@ use kv::Kv;
 use lease::Lease;
 use lock::Lock;
 use maintenance::Maintenance;
-pub(crate) use maintenance::STORAGE_VERSION;
 use replication::Replication;
 use role_refusals::RoleRefusals;
 use routes::Route;

@@ -14,11 +14,11 @@ use prost::encoding::{encode_varint, encoded_len_varint};
 
 use super::store_reads::StoreReads;
 use crate::auth::Caller;
+use crate::log_text::shorten;
+use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
 use crate::net::Responder;
 use crate::net::grpc::{PREFIX_BYTES, put_prefix};
-use crate::net::rejection::shorten;
-use crate::standby::cluster_role::Needs;
 
 /// Up to this many rows are read and encoded on the shard's thread. Larger answers get a reader
 /// thread, so that listing the whole key space does not delay other calls.

@@ -15,10 +15,10 @@ use super::kv::{read_barrier, read_range};
 use super::range_answer::stream_message;
 use crate::budget::GRPC_COPIES;
 use crate::error::GrpcStatus;
+use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
-use crate::standby::cluster_role::Needs;
 use crate::threads::task::spawn_local;
 
 /// The rows of the first chunk.

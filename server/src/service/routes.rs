@@ -11,9 +11,9 @@ use super::replication::Replication;
 use super::top::Top;
 use super::unary::{serve, serve_to_the_end};
 use super::{Services, health, range_stream, replication, snapshot_stream};
+use crate::member::cluster_role::Needs;
 use crate::net::Call;
 use crate::rpc::{KvOperation, Rpc, Streaming, split_path};
-use crate::standby::cluster_role::Needs;
 
 /// A method, and how its calls are served.
 pub(super) struct Route {

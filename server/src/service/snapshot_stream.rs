@@ -13,8 +13,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::decode_in_stream;
-use super::maintenance::{STORAGE_VERSION, failed};
+use super::maintenance::failed;
 use super::waiting_call::WaitingCall;
+use crate::config::STORAGE_VERSION;
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 use crate::net::Call;

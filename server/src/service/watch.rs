@@ -20,11 +20,11 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use super::decode_in_stream;
 use super::stream_monitor::StreamMonitor;
 use crate::error::{Code, GrpcStatus};
+use crate::member::cluster_role::{Needs, RoleMonitor};
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
-use crate::standby::cluster_role::{Needs, RoleMonitor};
 use crate::threads::task::spawn_local;
 use crate::watch::{self, Create, Hub, Messages, StoredHistory, Stream};
 

@@ -6,10 +6,8 @@
 //! A standby is an ordinary cluster. Each record names the place in the source's changes at which it begins, and the
 //! replicated state refuses it anywhere else. So no change is applied twice, whichever member leads.
 
-pub(crate) mod cluster_role;
 mod error;
 mod history;
-pub(crate) mod replicator;
 pub(crate) mod standing;
 pub(crate) mod ticket;
 
@@ -29,15 +27,16 @@ use keystead_proto::replication::Batch;
 use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
+pub use crate::replicator::{HandedOver, Replicator, Report, Rival};
 pub use error::StandbyError;
 pub use history::Page;
-pub use replicator::{HandedOver, Replicator, Report, Rival};
 
-use crate::lease::{Lessor, Renewal, Renewals};
+use crate::cluster::renewals::Renewals;
+use crate::lease::{Lessor, Renewal};
+use crate::member::cluster_role::{client_urls, own_record};
 use crate::member::local_member::LocalMember;
 use crate::snapshot::Difference;
 use crate::threads::low_priority::spawn_low_priority;
-use cluster_role::{client_urls, own_record};
 
 /// The folder for a snapshot of the source, in the data directory.
 const SCRATCH: &str = "member/standby";

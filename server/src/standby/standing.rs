@@ -3,8 +3,8 @@
 use keystead_proto::internal::{Role, Stage};
 
 use super::error::StandbyError;
-use super::replicator::{Report, Rival};
 use crate::member::local_member::LocalMember;
+use crate::replicator::{Report, Rival};
 
 const NO_LEADER: &str = "this member knows no leader, so the standby can neither follow its source nor be promoted; \
                          `keystead status` shows which members are down";

@@ -5,14 +5,12 @@
 //!          └─► request_key ─► paths ─────────┴► load ─────────┐
 //!                                                             ├► service/top.rs
 //!   the store ─► usage ─► measurements ───────────────────────┘
-//!                              └─► history_warning
 //! ```
 //!
 //! Each shard counts for itself, in tables of a fixed size. Nothing here changes the store or needs a quorum.
 
 mod clients;
 mod connection;
-pub(crate) mod history_warning;
 mod levels;
 mod load;
 mod measurements;

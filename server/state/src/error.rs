@@ -3,7 +3,7 @@
 use keystead_mvcc::ReadError;
 
 use crate::format::NewerFormat;
-use crate::requests::nesting::Undecodable;
+use crate::nesting::Undecodable;
 use crate::table::MalformedEntry;
 use crate::{Conflict, Refusal};
 

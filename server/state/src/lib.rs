@@ -16,6 +16,7 @@ macro_rules! failpoint {
 }
 
 mod alarm;
+mod allowance;
 mod apply;
 mod auth;
 mod costs;
@@ -25,19 +26,22 @@ mod header;
 pub mod history;
 mod kv;
 mod lease;
+pub mod load;
 mod member;
+pub mod nesting;
 mod reader;
 mod refusal;
 mod reply;
 mod requests;
 mod snapshot_tables;
+mod stamp;
 mod standby;
 mod table;
 
 pub use alarm::AlarmChange;
+pub use allowance::Allowance;
 pub use apply::{Applied, State};
 pub use auth::{Auth, AuthChange, Caller};
-pub use costs::allowance::Allowance;
 pub use costs::quota;
 pub use costs::quota::Limits;
 pub use costs::rehearsal;
@@ -54,10 +58,8 @@ pub use reply::{Outcome, Reply};
 pub use requests::check;
 pub use requests::known_fields::keep_known_fields;
 pub use requests::loggable;
-pub use requests::nesting;
 pub use requests::request::Requests;
 pub use snapshot_tables::SnapshotTables;
 pub use standby::cluster_role::RoleState;
-pub use standby::load;
 pub use standby::timeline;
 pub use table::MalformedEntry;

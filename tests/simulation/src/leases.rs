@@ -11,7 +11,8 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::LeaseGrantRequest;
 use keystead_proto::internal::RecordKind;
 use keystead_raft::Consensus;
-use keystead_server::lease::{Clock, Renewal, Renewals};
+use keystead_server::Renewals;
+use keystead_server::lease::{Clock, Renewal};
 use keystead_state::{LeaseChange, Reply};
 
 use crate::load::{record, write_leased};

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_raft::simulation::{Environment, Inspector};
 use keystead_raft::{Consensus, Observer, ResponseFuture};
-use keystead_server::lease::{self, Checkpoints, Lessor, Renewals, Revocations, RunningClock};
+use keystead_server::lease::{self, Checkpoints, Lessor, Revocations, RunningClock};
+use keystead_server::{Renewals, answer_about_leases};
 use keystead_state::{Applied, Reader, Refusal};
 use keystead_storage::wal::EntryId;
 
@@ -222,7 +223,7 @@ impl Observer for Reporter {
     }
 
     fn answer_request(&self, request: Bytes) -> ResponseFuture {
-        Box::pin(lease::answer(self.lessor.clone(), request))
+        Box::pin(answer_about_leases(self.lessor.clone(), request))
     }
 
     fn leader_changed(&self, leading: bool, term: u64) {

@@ -13,10 +13,10 @@ use keystead_proto::mvccpb::KeyValue;
 
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
-use crate::kv::swap::{Change, Expected, Swap};
-use crate::session::Session;
-use crate::session::source::SessionSource;
+use crate::lease::session::Session;
+use crate::lease::session_source::SessionSource;
 use crate::time_limit::TimeLimit;
+use crate::txn::swap::{Change, Expected, Swap};
 use item::{ClaimedItem, Delivery};
 use layout::Layout;
 use store::{Front, Store, prevents_claims};

@@ -16,12 +16,12 @@ use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range, Sort, SortBy};
+use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::QueueEntry;
 use crate::lock::value::{Sharing, value};
 use crate::lock::wait::{until_deleted, until_written};
-use crate::session::source::SessionSource;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn};
 

@@ -108,7 +108,7 @@ impl Claim {
             watch: LazyWatch::new(KeyRange::between(plain.clone(), join(&plain, b"$"))),
             plain: Slot::new(plain),
             further: Slot::new(further),
-            marks: MarkWatch::new(&subject),
+            marks: MarkWatch::new(subject.service(), &subject.maintenance_targets()),
             revision: 0,
             stale: !former_leases.is_empty(),
             unknown_write: None,

@@ -1,7 +1,7 @@
 //! The marks that can cover one registration. The claim compares and reads them in each of its transactions, so it never
 //! writes a healthy key while one of them exists. A watch only tells it when to read again.
 
-use super::mark::{MaintenanceMark, hosts_prefix};
+use super::mark::{MaintenanceMark, MaintenanceTarget, hosts_prefix};
 use crate::client::Client;
 use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
@@ -9,7 +9,6 @@ use crate::kv::range::Range;
 use crate::registry::entry::{CheckFailure, Follows};
 use crate::registry::lazy_watch::LazyWatch;
 use crate::registry::slot::Slot;
-use crate::registry::subject::Subject;
 use crate::watch::notice::{Event, Notice};
 
 /// What one claim knows of its marks.
@@ -23,9 +22,8 @@ pub(in crate::registry) struct MarkWatch {
 
 impl MarkWatch {
     /// Sends no request, and assumes that there is no mark.
-    pub(in crate::registry) fn new(subject: &Subject) -> MarkWatch {
-        let targets = subject.maintenance_targets();
-        let hosts = KeyRange::prefix(hosts_prefix(subject.service()));
+    pub(in crate::registry) fn new(service: &[u8], targets: &[MaintenanceTarget]) -> MarkWatch {
+        let hosts = KeyRange::prefix(hosts_prefix(service));
         MarkWatch {
             slots: targets.iter().map(|it| Slot::new(it.key())).collect(),
             host_watch: Some(LazyWatch::new(hosts.clone())),

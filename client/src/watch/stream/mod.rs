@@ -63,7 +63,7 @@ impl StreamHandles {
         }
     }
 
-    pub(super) fn get(&self, requires_leader: bool) -> Arc<StreamHandle> {
+    pub(crate) fn get(&self, requires_leader: bool) -> Arc<StreamHandle> {
         let handle = if requires_leader {
             &self.leader_required
         } else {
@@ -72,12 +72,12 @@ impl StreamHandles {
         handle.clone()
     }
 
-    pub(super) fn of_holders(&self) -> Arc<StreamHandle> {
+    pub(crate) fn of_holders(&self) -> Arc<StreamHandle> {
         self.holders.clone()
     }
 
     /// A stream for a single watch.
-    pub(super) fn dedicated(&self, requires_leader: bool) -> Arc<StreamHandle> {
+    pub(crate) fn dedicated(&self, requires_leader: bool) -> Arc<StreamHandle> {
         let StreamHandle {
             channel,
             call,
@@ -149,7 +149,7 @@ impl StreamHandle {
     ///
     /// # Errors
     /// `Closed`: the client was closed.
-    pub(super) fn add(
+    pub(crate) fn add(
         self: &Arc<Self>,
         request: WatchCreateRequest,
         settings: Settings,
@@ -177,7 +177,7 @@ impl StreamHandle {
     }
 
     /// Tells the task that the watcher changed `feed`. Never waits.
-    pub(super) fn notify(&self, feed: &Arc<Feed>) {
+    pub(crate) fn notify(&self, feed: &Arc<Feed>) {
         if feed.mark_queued() {
             self.registry.lock().changed_feeds.push(feed.clone());
             self.changed.notify_one();
@@ -186,7 +186,7 @@ impl StreamHandle {
 
     /// Asks the server for progress, once the watch of a dedicated stream is created. Has no effect on a shared stream.
     /// Never waits.
-    pub(super) fn request_progress(&self) {
+    pub(crate) fn request_progress(&self) {
         if self.dedicated {
             self.progress_requested.notify_one();
         }

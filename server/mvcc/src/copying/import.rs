@@ -11,12 +11,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use crate::counters::AtomicCounters;
+use crate::flush_error::FlushError;
 use crate::hashing::compaction_hash::HashedRows;
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::{self, EnvNumber, Environment, sync_dir};
 use crate::lmdb::store_dir;
 use crate::open::{assemble, build_index};
-use crate::writing::flush::{FlushError, Flushed, Flusher};
+use crate::writing::flush::{Flushed, Flusher};
 use crate::{Cut, Options, Revision, Row, StorageError, Store, TableEntry};
 
 /// A store that is being built. Dropping it removes its files.

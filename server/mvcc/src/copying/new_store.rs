@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 
+use crate::flush_error::FlushError;
 use crate::lmdb::env::{EnvNumber, Environment};
-use crate::writing::flush::FlushError;
 use crate::{Cut, Import, Options, Row, StorageError, TableEntry};
 
 /// A store that is being created. Dropping it removes its files.

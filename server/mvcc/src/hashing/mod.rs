@@ -1,7 +1,5 @@
-//! HashKV: etcd's hash of the history, for comparing members.
+//! The bytes of etcd's HashKV, and the hash that a compaction computes and keeps. `reading/hash.rs` serves the request.
 
 mod blocks;
 pub(crate) mod compaction_hash;
-pub(crate) mod hash;
 pub(crate) mod hash_bytes;
-pub(crate) mod history;

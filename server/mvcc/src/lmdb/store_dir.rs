@@ -11,7 +11,7 @@ use std::path::Path;
 
 use super::env::{EnvNumber, Environment, sync_dir};
 use crate::StorageError;
-use crate::writing::flush::FlushError;
+use crate::flush_error::FlushError;
 
 const POINTER: &str = "CURRENT";
 const POINTER_TMP: &str = "CURRENT.new";

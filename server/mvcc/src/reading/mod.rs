@@ -1,7 +1,8 @@
-//! Reads of keys, ranges and changes, on any thread.
+//! Reads of keys, ranges, changes and hashes, on any thread.
 
 pub(crate) mod cold;
-pub(crate) mod query;
+mod hash;
+mod history;
 pub(crate) mod read;
 pub(crate) mod read_view;
 pub(crate) mod scan;

@@ -6,8 +6,8 @@
 
 use parking_lot::RwLockReadGuard;
 
-use super::query::meta_of;
 use crate::index::{Cursor, KeyRange};
+use crate::query::meta_of;
 use crate::shared::{KEYS_PER_LOCK, Shared, State};
 use crate::{Meta, Page, Query, ReadError, Revision, Row};
 

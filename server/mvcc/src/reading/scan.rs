@@ -2,10 +2,10 @@
 //!
 //! No callback runs under the store's lock, so a callback may read again.
 
-use super::query::meta_of;
 use super::read_view::ReadView;
 use crate::index::{Cursor, KeyRange};
 use crate::lmdb::page_cache::may_wait;
+use crate::query::meta_of;
 use crate::shared::KEYS_PER_LOCK;
 use crate::{Meta, ReadError, Revision, Row};
 

@@ -16,9 +16,10 @@ use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
 use super::checkpoint_state::{Checkpoints, PartialCheckpoint, WrittenCheckpoint};
-use super::flush::{FlushError, Flusher};
+use super::flush::Flusher;
 use crate::StorageError;
 use crate::counters::AtomicCounters;
+use crate::flush_error::FlushError;
 use crate::index::{Checkpoint, Index, read_checkpoint};
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::sync_dir;

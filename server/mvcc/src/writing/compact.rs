@@ -15,8 +15,9 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use super::flush::{FlushError, Flusher};
+use super::flush::Flusher;
 use crate::counters::AtomicCounters;
+use crate::flush_error::FlushError;
 use crate::hashing::compaction_hash::{CompactionHash, HashedRows};
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::Snapshot;

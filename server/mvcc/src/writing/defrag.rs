@@ -12,8 +12,9 @@
 
 use std::sync::Arc;
 
-use super::flush::{FlushError, Flusher};
+use super::flush::Flusher;
 use crate::counters::AtomicCounters;
+use crate::flush_error::FlushError;
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::{self, EnvNumber, Environment};
 use crate::lmdb::store_dir;

@@ -17,9 +17,9 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use keystead_tls::Holder;
 use prost::Message;
 
-pub(crate) use super::deframer::PREFIX_BYTES;
 use crate::auth::Credential;
 use crate::error::{Code, GrpcStatus};
+pub(crate) use crate::rpc::PREFIX_BYTES;
 pub use incoming::Incoming;
 pub(super) use outgoing::answer;
 pub use outgoing::{Closed, Outgoing};

@@ -16,12 +16,12 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Code, GrpcStatus};
+use crate::member::cluster_role::own_record;
 use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
 use crate::service::decode_in_stream;
 use crate::service::waiting_call::WaitingCall;
-use crate::standby::cluster_role::own_record;
 use crate::threads::task::spawn_local;
 
 /// How long a stream that has sent everything waits for more entries. They then share one batch.

@@ -8,9 +8,9 @@ use keystead_state::{Conflict, Refusal};
 use tokio::time::sleep;
 
 use crate::error::{Code, GrpcStatus};
+use crate::member::cluster_role::client_urls;
 use crate::member::local_member::LocalMember;
-use crate::standby::cluster_role::client_urls;
-use crate::standby::replicator::{HandedOver, Replicator};
+use crate::replicator::{HandedOver, Replicator};
 use crate::standby::ticket;
 
 /// A promoted cluster's Raft term exceeds its source's by at least this much, because the source may still hold elections

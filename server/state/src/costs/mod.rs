@@ -1,6 +1,5 @@
 //! What a request needs of space, memory and time, estimated or counted.
 
-pub(crate) mod allowance;
 pub(crate) mod cost_estimate;
 pub mod quota;
 pub mod rehearsal;

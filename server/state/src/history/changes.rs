@@ -5,8 +5,8 @@ use keystead_mvcc::{KeyValueRef, Read, Revision, Row, Store};
 use keystead_proto::history::{Change, ChangesRequest, ChangesResponse};
 use prost::Message;
 
-use super::stamp;
 use crate::kv::range::damaged;
+use crate::stamp;
 use crate::{Format, Reader, Refusal};
 
 /// The most changes in one answer. Each answer visits all keys of its range, so a long listing needs large pages.

@@ -1,9 +1,8 @@
-//! When keys were changed, and by whom: the stored form of that, and the two questions that clients ask about it.
+//! When keys were changed, and by whom: the two queries of the History service.
 
 mod changes;
-pub(crate) mod stamp;
 mod times;
 
+pub use crate::stamp::from_address;
 pub use changes::changes;
-pub use stamp::from_address;
 pub use times::revision_at;

@@ -5,7 +5,7 @@
 use keystead_mvcc::{Read, Revision, Store};
 use keystead_proto::history::{Author, Cause, RevisionAtResponse};
 
-use super::stamp;
+use crate::stamp;
 use crate::{Format, Reader, Refusal};
 
 /// The revision of a store to which no key was written yet.

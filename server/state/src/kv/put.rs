@@ -5,7 +5,7 @@ use keystead_proto::etcdserverpb::{PutRequest, PutResponse};
 
 use super::range::{decode_row, key_value, latest};
 use crate::Refusal;
-use crate::costs::allowance::{Allowance, ROW_BYTES};
+use crate::allowance::{Allowance, ROW_BYTES};
 use crate::error::ApplyError;
 use crate::header::header;
 use crate::lease::Lessor;

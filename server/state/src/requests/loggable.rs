@@ -11,7 +11,7 @@ use keystead_proto::etcdserverpb::{
 use keystead_proto::internal::{Record, RecordKind};
 use prost::Message as _;
 
-use super::nesting;
+use crate::nesting;
 
 /// Bytes from which on nothing more is added: a key alone may have a megabyte.
 const MOST_BYTES: usize = 2 << 10;

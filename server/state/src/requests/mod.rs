@@ -3,5 +3,4 @@
 pub mod check;
 pub(crate) mod known_fields;
 pub mod loggable;
-pub mod nesting;
 pub(crate) mod request;

@@ -13,13 +13,13 @@ use keystead_proto::internal::{
 };
 use prost::Message;
 
-use super::nesting::{self, Undecodable};
 use crate::Caller;
 use crate::auth::AuthRequest;
 use crate::error::Fatal;
 use crate::format::Format;
-use crate::history::stamp;
 use crate::member;
+use crate::nesting::{self, Undecodable};
+use crate::stamp;
 use crate::standby::copy::Copied;
 
 /// The decoded requests of a log entry, in order.

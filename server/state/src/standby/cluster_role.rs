@@ -81,7 +81,7 @@ impl RoleState {
 /// Moves the revision ahead and compacts all earlier ones. Returns the new revision.
 ///
 /// The new revision's row has no key, and no compaction removes it. Its `mod_revision` is the revision before the bump,
-/// from which [`crate::standby::load`] tells that a cluster with later revisions has another history.
+/// from which [`crate::load`] tells that a cluster with later revisions has another history.
 pub(crate) fn bump(writer: &mut Writer, revisions: u64) -> Result<i64, Refusal> {
     let before = writer.revision();
     let after = bumped(before, revisions)?;

@@ -3,7 +3,6 @@
 pub(crate) mod cluster_role;
 pub(crate) mod copy;
 pub(crate) mod lineage;
-pub mod load;
 pub(crate) mod rollback;
 pub(crate) mod succession;
 pub mod timeline;

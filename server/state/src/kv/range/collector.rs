@@ -2,7 +2,7 @@
 
 use keystead_mvcc::{KeyValueRef, Meta, ReadError, Revision, Row, Scan};
 
-use crate::costs::allowance::{Allowance, ROW_BYTES};
+use crate::allowance::{Allowance, ROW_BYTES};
 
 /// Rows that are added one by one are read this many at a time, so that a disk can serve them together.
 const BATCH_ROWS: usize = 256;

@@ -19,7 +19,7 @@ use keystead_proto::mvccpb::KeyValue;
 use prost::Message;
 
 use crate::Refusal;
-use crate::costs::allowance::{Allowance, ROW_BYTES};
+use crate::allowance::{Allowance, ROW_BYTES};
 use collector::{Collector, key_row};
 use ranking::{Candidate, Ranking, SortKey};
 

@@ -13,9 +13,9 @@ use keystead_tls::{CaKind, CaName, Revocation, Revocations};
 use prost::Message;
 
 use super::ROOT;
-use super::caller::Caller;
+use crate::auth::Caller;
+use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
-use crate::standby::cluster_role::Needs;
 
 /// Keeps a member's [`Revocations`] equal to those in its applied state.
 pub(crate) struct RevocationTracker {

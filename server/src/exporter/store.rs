@@ -6,8 +6,9 @@ use std::sync::Arc;
 use keystead_metrics::{Families, Unit};
 use keystead_mvcc::Read as _;
 
-use super::calls::{self, ShardCalls};
 use crate::member::local_member::LocalMember;
+use crate::metrics::ShardMetrics;
+use crate::metrics::calls::{self, ShardCalls};
 
 pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     contents(member, families);
@@ -143,7 +144,7 @@ fn automatic_defragmentations(member: &LocalMember, families: &mut Families) {
 
 fn watches(member: &LocalMember, families: &mut Families) {
     let sum = |count: fn(&crate::watch::WatchMetrics) -> u64| {
-        let counted = |shard: &super::ShardMetrics| shard.watch.get().map_or(0, |it| count(it));
+        let counted = |shard: &ShardMetrics| shard.watch.get().map_or(0, |it| count(it));
         member.metrics.sum(counted)
     };
     for (name, help, value) in [

@@ -3,7 +3,7 @@
 use keystead_state::{Auth, Refusal};
 
 use super::ROOT;
-use super::caller::Caller;
+use crate::auth::Caller;
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
 

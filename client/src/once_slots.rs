@@ -49,20 +49,20 @@ struct FreeSlots {
 }
 
 /// A slot reserved for one transaction until it is dropped.
-pub(super) struct Slot {
+pub(crate) struct Slot {
     pool: Arc<Pool>,
     session: Arc<SessionHandle>,
-    pub(super) key: SlotKey,
+    pub(crate) key: SlotKey,
     _permit: OwnedSemaphorePermit,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct SlotKey {
-    pub(super) lease: i64,
+pub(crate) struct SlotKey {
+    pub(crate) lease: i64,
     slot: u32,
     /// The key certainly exists, unless the lease has expired.
-    pub(super) exists: bool,
-    pub(super) number: u64,
+    pub(crate) exists: bool,
+    pub(crate) number: u64,
 }
 
 impl Slots {
@@ -70,7 +70,7 @@ impl Slots {
     ///
     /// # Errors
     /// The session could not be started. Only the grant of its lease was sent.
-    pub(super) async fn reserve<'a>(
+    pub(crate) async fn reserve<'a>(
         &self,
         namespace: Bytes,
         start_session: impl Fn() -> Boxed<'a, Result<Arc<SessionHandle>>>,
@@ -168,7 +168,7 @@ impl FreeSlots {
 }
 
 impl Slot {
-    pub(super) fn abandon_session(&self) {
+    pub(crate) fn abandon_session(&self) {
         self.pool.abandon_session(&self.session);
     }
 }
@@ -180,7 +180,7 @@ impl Drop for Slot {
 }
 
 impl SlotKey {
-    pub(super) fn name(&self) -> Bytes {
+    pub(crate) fn name(&self) -> Bytes {
         format!("{PREFIX}{:x}/{:x}", self.lease, self.slot).into()
     }
 }

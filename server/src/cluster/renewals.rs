@@ -6,8 +6,8 @@ use std::time::Duration;
 use keystead_raft::Consensus;
 use keystead_state::Refusal;
 
-use super::{Lessor, Remaining, Renewal};
-use crate::cluster::leader_request;
+use super::leader_request;
+use crate::lease::{Lessor, Remaining, Renewal};
 
 /// How long to wait before the next attempt when there is no leader, or when the leader or this
 /// member has yet to apply a change of the lease.

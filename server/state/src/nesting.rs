@@ -141,14 +141,14 @@ mod tests {
 
     /// An encoded message of `depth` transactions, each nested in the previous one.
     fn deep(depth: usize) -> Bytes {
-        let field = |tag: u8, bytes: Vec<u8>| {
-            let mut whole = vec![tag];
-            prost::encoding::encode_varint(bytes.len() as u64, &mut whole);
-            whole.extend(bytes);
-            whole
-        };
-        let wrap = |inner, _| field(0x12, field(0x22, inner));
-        (1..depth).fold(Vec::new(), wrap).into()
+        // Built backwards, so that no level copies the levels inside it.
+        let mut reversed = Vec::new();
+        for tag in [0x22, 0x12].repeat(depth - 1) {
+            let mut head = vec![tag];
+            encoding::encode_varint(reversed.len() as u64, &mut head);
+            reversed.extend(head.into_iter().rev());
+        }
+        reversed.into_iter().rev().collect()
     }
 
     #[test]

@@ -26,10 +26,9 @@ use tokio::time::MissedTickBehavior;
 
 use super::apply_observer::ApplyObserver;
 use super::data_owner::{self, record_removal, stored_identity};
-use super::header::Headers;
-use super::local_member::LocalMember;
-use super::{lag, memory, open_files, peer_tls};
-use crate::auth::{self, DeletedUsers, Passwords, PeerPort, Tokens};
+use super::peer_port::PeerPort;
+use super::{memory, open_files, peer_tls};
+use crate::auth::{DeletedUsers, Passwords, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::certificates::Certificates;
 use crate::cluster::auto_promotion;
@@ -40,6 +39,9 @@ use crate::cluster::member_attributes::OtherMembersData;
 use crate::cluster::member_changes;
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::lease::{self, BootClock, Checkpoints, Lessor, RunningClock};
+use crate::member::header::Headers;
+use crate::member::local_member::LocalMember;
+use crate::member::{auth, lag};
 use crate::metrics::Metrics;
 use crate::net::{
     Bound, ConnectionLimits, Probes, Shards, SocketFiles, StartShards, Traffic, bind,
@@ -49,9 +51,9 @@ use crate::snapshot::RestoreError;
 use crate::standby::Standby;
 use crate::threads::readers::Readers;
 use crate::threads::turns::Turns;
-use crate::top::{Load, Measurements, history_warning};
+use crate::top::{Load, Measurements};
 use crate::watch::{HubQueue, Publisher, SharedEvents};
-use crate::{compactor, corruption};
+use crate::{compactor, corruption, history_warning};
 
 /// How long open calls may continue after the member was asked to stop.
 const DRAIN: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ use keystead_state::{Reader, Refusal};
 use prost::Message;
 use tokio::sync::watch;
 
-use crate::member::local_member::LocalMember;
+use super::local_member::LocalMember;
 
 /// What a call needs from the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

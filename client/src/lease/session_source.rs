@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Session;
-use super::task::SessionHandle;
 use crate::channel::Boxed;
 use crate::client::Client;
 use crate::error::Result;
+use crate::lease::session::Session;
+use crate::session::task::SessionHandle;
 
 /// The default TTL. If a holder dies, other clients wait this long; a holder that loses its connection keeps its locks
 /// for almost this long.

@@ -1,12 +1,12 @@
-//! The deletions that the watches of a client's lock queues have reported. `queue_watch` writes them, and waiting locks
-//! read them.
+//! The deletions that the watches of a client's lock queues have reported. `lock::queue_watch` writes them, and waiting
+//! locks read them.
 
 use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
 use tokio::sync::watch::Receiver;
 
-use super::turn::{Ahead, Deletion, Place};
+use super::position::{Ahead, Deletion, Place};
 use crate::error::{Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
@@ -16,17 +16,17 @@ const MAX_DELETIONS: usize = 64;
 
 /// The watches of a client's queues.
 #[derive(Default)]
-pub(crate) struct QueueWatches(pub(super) Mutex<HashMap<Queue, Receiver<Log>>>);
+pub(crate) struct QueueWatches(pub(crate) Mutex<HashMap<Queue, Receiver<Log>>>);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct Queue {
-    pub(super) namespace: Namespace,
-    pub(super) prefix: Bytes,
-    pub(super) requires_leader: bool,
+pub(crate) struct Queue {
+    pub(crate) namespace: Namespace,
+    pub(crate) prefix: Bytes,
+    pub(crate) requires_leader: bool,
 }
 
 /// What a watch has reported.
-pub(super) enum Log {
+pub(crate) enum Log {
     /// The server has not created it yet.
     Starting,
     /// `latest` holds all deletions after the revision `since`.
@@ -38,14 +38,14 @@ pub(super) enum Log {
 }
 
 /// Reports a queue's deletions to one lock.
-pub(super) struct Deletions(pub(super) Receiver<Log>);
+pub(crate) struct Deletions(pub(crate) Receiver<Log>);
 
 impl Deletions {
     /// Waits for the next deletion and returns the place after it.
     ///
     /// # Errors
     /// The watch could not be created, or has ended.
-    pub(super) async fn next(&mut self, ahead: Ahead) -> Result<Place> {
+    pub(crate) async fn next(&mut self, ahead: Ahead) -> Result<Place> {
         let revision = ahead.revision;
         // An error means that the watch ended because no lock seemed to need it.
         let Ok(log) = self.0.wait_for(|log| log.has_news(revision)).await else {
@@ -77,7 +77,7 @@ impl Log {
         }
     }
 
-    pub(super) fn add(&mut self, deletion: Deletion) {
+    pub(crate) fn add(&mut self, deletion: Deletion) {
         if let Log::Watching { since, latest } = self {
             latest.push_back(deletion);
             if latest.len() > MAX_DELETIONS

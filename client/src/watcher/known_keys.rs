@@ -7,7 +7,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
-use super::notice::{Event, EventKind, Notice};
+use crate::watch::notice::{Event, EventKind, Notice};
 
 /// The delivered keys. It forgets all of them when there are more than the limit.
 pub(super) struct KnownKeys {

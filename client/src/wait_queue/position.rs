@@ -16,14 +16,14 @@ use bytes::Bytes;
 use crate::key_range::KeyRange;
 
 /// The keys of a queue that were deleted at one revision.
-pub(super) struct Deletion {
-    pub(super) revision: i64,
-    pub(super) keys: Vec<Bytes>,
+pub(crate) struct Deletion {
+    pub(crate) revision: i64,
+    pub(crate) keys: Vec<Bytes>,
 }
 
 /// The place of an entry in its queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(crate) enum Place {
     /// It owns the lock.
     Owner,
     /// It no longer exists.
@@ -38,31 +38,31 @@ pub(super) enum Place {
 
 /// The older entries at one revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Ahead {
-    pub(super) revision: i64,
+pub(crate) struct Ahead {
+    pub(crate) revision: i64,
     /// Their keys.
-    pub(super) older: Vec<Bytes>,
+    pub(crate) older: Vec<Bytes>,
     /// Those of them that state fewer permits than this entry, with their numbers. The smallest limit applies.
-    pub(super) limits: Vec<(Bytes, usize)>,
+    pub(crate) limits: Vec<(Bytes, usize)>,
     /// The key of the waiting entry.
-    pub(super) own: Bytes,
+    pub(crate) own: Bytes,
     /// The waiting entry owns the lock when fewer entries than this are older.
-    pub(super) permits: usize,
+    pub(crate) permits: usize,
     /// The watch reports the deletion of `own`, too. Without that, the entry must be read before it counts as the owner.
     /// This concerns readers, which wait for writers' keys only.
-    pub(super) own_is_watched: bool,
+    pub(crate) own_is_watched: bool,
 }
 
 impl Ahead {
     /// Whether one more holder exceeds neither this entry's limit nor that of an older one.
-    pub(super) fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         let limits = self.limits.iter().map(|(_, permits)| *permits);
         let smallest = limits.min().filter(|_| !failpoint!(IgnoreSmallerLimit));
         self.older.len() < smallest.unwrap_or(self.permits)
     }
 
     /// The place after `deletions`, which must be all that followed `revision`, in order.
-    pub(super) fn after<'a>(mut self, deletions: impl Iterator<Item = &'a Deletion>) -> Place {
+    pub(crate) fn after<'a>(mut self, deletions: impl Iterator<Item = &'a Deletion>) -> Place {
         for Deletion { revision, keys } in deletions {
             if keys.contains(&self.own) && !failpoint!(SkipOwnKeyAfterWait) {
                 return Place::Gone;

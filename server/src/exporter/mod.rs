@@ -1,16 +1,25 @@
-//! Collects all metrics for a scrape.
+//! Renders the text of `/metrics` from the counters in `metrics/` and the member's current state, with one file for each
+//! group of metrics.
+
+mod certificates;
+mod disks;
+mod lease;
+mod memory;
+mod network;
+mod process;
+mod queues;
+mod server;
+mod standby;
+mod store;
 
 use keystead_metrics::Families;
 
-use super::{
-    calls, certificates, changes, disks, health, lease, memory, network, process, queues, server,
-    standby, store,
-};
 use crate::member::local_member::LocalMember;
+use crate::metrics::{calls, changes, health};
 
 /// Returns the text of `/metrics`. It takes about a millisecond and only briefly holds locks that
 /// writes need.
-pub fn render(member: &LocalMember) -> String {
+pub(crate) fn render(member: &LocalMember) -> String {
     let mut families = Families::default();
     let calls: Vec<_> = member
         .metrics

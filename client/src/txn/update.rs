@@ -8,7 +8,7 @@ use tonic::Code;
 use crate::backoff::CONTENTION;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
-use crate::kv::swap::{Change, Expected, Swap, Swapped};
+use crate::txn::swap::{Change, Expected, Swap, Swapped};
 
 /// The maximum number of attempts. If contention makes this many fail, use a lock instead.
 const ATTEMPTS: u32 = 64;

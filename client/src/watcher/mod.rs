@@ -1,20 +1,23 @@
-//! The watcher, the public handle of a watch.
+//! The watcher, the public handle of a watch. `resync.rs` closes gaps in its history.
+
+mod known_keys;
+mod resync;
 
 use std::sync::Arc;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::feed::{Feed, Idle, Settings};
-use super::known_keys::KnownKeys;
-use super::notice::{Lag, Notice};
-use super::resync::{Page, Resync};
-use super::stream::StreamHandle;
-use super::{OnGap, Watch};
 use crate::backoff::ATTEMPTS;
 use crate::channel::Effect;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
 use crate::mutex::Mutex;
+use crate::watch::feed::{Feed, Idle, Settings};
+use crate::watch::notice::{Lag, Notice};
+use crate::watch::stream::StreamHandle;
+use crate::watch::{OnGap, Watch};
+use known_keys::KnownKeys;
+use resync::{Page, Resync};
 
 /// A running watch. It reconnects by itself, and ends when it is cancelled or dropped; neither waits.
 ///

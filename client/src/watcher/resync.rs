@@ -6,12 +6,12 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::known_keys::KnownKeys;
-use super::notice::{Notice, ResetCause};
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::kv::scan::{Scan, Scanner};
 use crate::mutex::Mutex;
+use crate::watch::notice::{Notice, ResetCause};
 
 /// One pass over the state.
 pub(super) struct Resync {

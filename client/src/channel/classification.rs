@@ -4,7 +4,7 @@
 
 use tonic::Code;
 
-use crate::channel::{Effect, Failure};
+use super::{Effect, Failure};
 use crate::error::{Error, Kind, Outcome};
 use crate::status_codes;
 use Outcome::{NotApplied, Unknown};

@@ -13,8 +13,8 @@ use std::collections::HashSet;
 
 use keystead_checksum::{crc32c, crc32c_append};
 
-use super::hash_bytes::{BUCKET, bucket_key};
 use super::history::History;
+use crate::hashing::hash_bytes::{BUCKET, bucket_key};
 use crate::row::Header;
 use crate::{HashKv, KeyValueRef, Query, Read, ReadError, Revision, Store};
 

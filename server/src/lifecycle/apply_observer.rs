@@ -14,11 +14,13 @@ use keystead_tls::Revocations;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::header::Headers;
-use crate::auth::{DeletedUsers, PeerPort, RevocationTracker, Tokens};
+use super::peer_port::PeerPort;
+use crate::auth::{DeletedUsers, Tokens};
 use crate::cluster::change_queue::ChangeQueue;
 use crate::cluster::leader_request;
 use crate::lease::Lessor;
+use crate::member::auth::revocation::RevocationTracker;
+use crate::member::header::Headers;
 use crate::watch::Publisher;
 
 /// Receives the events of consensus and passes them to the other parts of the member.

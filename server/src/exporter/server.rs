@@ -7,9 +7,9 @@ use keystead_metrics::{Families, Unit};
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::RecordKind;
 
-use super::calls::{self, ShardCalls};
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
+use crate::metrics::calls::{self, ShardCalls};
 
 pub(super) fn collect(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Families) {
     role(member, families);

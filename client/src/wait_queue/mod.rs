@@ -1,0 +1,5 @@
+//! What a waiting lock knows of its queue: the `deletions` that a watch has reported, and the `position` that follows
+//! from them. The locks of a client share this state.
+
+pub(crate) mod deletions;
+pub(crate) mod position;

@@ -1,0 +1,10 @@
+//! How a member applies authentication: it identifies callers, confirms its users after a start, and enforces
+//! `--require-auth` and revocations. Tokens and passwords are in `auth/` at the root of the crate.
+
+pub(crate) mod confirmation;
+mod identify;
+pub(crate) mod required;
+pub(crate) mod revocation;
+
+/// The user and the role that authentication needs.
+const ROOT: &str = "root";
