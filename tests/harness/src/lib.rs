@@ -6,4 +6,4 @@ mod skip;
 
 pub use oracle::{build_oracle, oracle};
 pub use search::{is_long, seed, times};
-pub use skip::skip;
+pub use skip::{skip, skip_unless_long};

@@ -6,6 +6,15 @@ use std::{env, thread};
 
 use crate::search::is_long;
 
+/// Returns whether the running test must leave out what only the long run checks, and reports that as a skip.
+#[must_use]
+pub fn skip_unless_long() -> bool {
+    if !is_long() {
+        skip("only in the long run");
+    }
+    !is_long()
+}
+
 /// Reports that the running test leaves out its checks, or some of them. The report is a line in the file
 /// `KEYSTEAD_SKIPS`, which `tests/run` lists, or else on the standard error.
 ///

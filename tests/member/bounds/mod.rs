@@ -15,7 +15,7 @@ use futures::StreamExt;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{CompactionRequest, WatchRequest};
-use keystead_tests::{Kind, Server, Session, Unary, http};
+use keystead_tests::{Kind, Server, Session, Unary, http, skip_unless_long};
 use prost::Message;
 
 use crate::conformance::requests::{put, watch};
@@ -75,6 +75,10 @@ fn size_bytes(directory: &Path) -> u64 {
 
 #[tokio::test]
 async fn watchers_that_never_read_do_not_increase_memory() {
+    // Exceeds the default limits. `container` tests stalled watchers with smaller ones.
+    if skip_unless_long() {
+        return;
+    }
     let mut s = Session::new(Server::keystead().await);
     let pid = s.server().pid();
     s.call(put("k", "first")).await.expect("a put");
@@ -109,6 +113,10 @@ async fn watchers_that_never_read_do_not_increase_memory() {
 
 #[tokio::test]
 async fn the_log_stays_bounded_while_a_client_writes_without_pause() {
+    // Exceeds the default limits. `tools::feed::log` tests the size of the log with smaller ones.
+    if skip_unless_long() {
+        return;
+    }
     let mut s = Session::new(Server::keystead().await);
     let value = "v".repeat(VALUE_BYTES);
     let mut written = 0;

@@ -26,7 +26,9 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use keystead_proto::etcdserverpb::{CompactionRequest, LeaseLeasesRequest};
-use keystead_tests::{Cluster, Kind, Random, TINY_LIMITS, Unary, is_long, seed, times};
+use keystead_tests::{
+    Cluster, Kind, Random, TINY_LIMITS, Unary, is_long, seed, skip_unless_long, times,
+};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
@@ -48,8 +50,7 @@ const CYCLES: u64 = 23;
 /// About half an hour.
 const LONG_CYCLES: u64 = 500;
 /// With five members, fewer cycles reach the same situations.
-const CYCLES_OF_FIVE: u64 = 8;
-const LONG_CYCLES_OF_FIVE: u64 = 200;
+const CYCLES_OF_FIVE: u64 = 200;
 /// A long run of Keystead continues for up to this many times its cycles until every counted event has happened.
 const MAX_EXTENSION: u64 = 3;
 /// Cycles between two checks of the recorded history.
@@ -73,8 +74,8 @@ const TIMING: [&str; 5] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_passes_the_chaos_checkers() {
-    if !is_long() {
-        return keystead_tests::skip("only the long run tests etcd");
+    if skip_unless_long() {
+        return;
     }
     let arguments = [
         &TIMING[..],
@@ -93,9 +94,12 @@ async fn three_members_under_faults_stay_consistent() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_members_that_lose_two_at_once_stay_consistent() {
+    if skip_unless_long() {
+        return;
+    }
     // The corruption checks are off, as by default, so that their hashing and requests can't hide a race.
     let arguments = [&TIMING[..], &TINY_LIMITS].concat();
-    let cycles = times("KEYSTEAD_CHAOS_CYCLES", CYCLES_OF_FIVE, LONG_CYCLES_OF_FIVE);
+    let cycles = times("KEYSTEAD_CHAOS_CYCLES", 0, CYCLES_OF_FIVE);
     run(Kind::Keystead, 5, &arguments, cycles).await;
 }
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use keystead_tests::{Cluster, Kind, Link};
+use keystead_tests::{Cluster, Link, kinds};
 
 use super::history::{Content, History, Op, Operation, Outcome, Request};
 use super::{clients, linearizability, watchers};
@@ -11,7 +11,7 @@ use super::{clients, linearizability, watchers};
 /// A serializable read from an isolated member is stale. The test records it as a linearizable read, which the checker must refuse.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_checker_detects_a_stale_read_in_a_real_cluster() {
-    for kind in [Kind::Etcd, Kind::Keystead] {
+    for kind in kinds() {
         if let Some(cluster) = Cluster::start(kind, 3, &super::TIMING).await {
             check_stale_read(&cluster).await;
         }

@@ -6,17 +6,17 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use keystead_client::{Call, Client, ConnectOptions, Error, Member, Telemetry, TelemetrySink};
-use keystead_tests::{Cluster, Kind, Link};
+use keystead_tests::{Cluster, Kind, Link, is_long, kinds};
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
 use super::relay::{Mode, Relay};
 use super::workload::{TTL, Workload};
-use super::{SERVERS, TIMEOUT, client_of, eventually};
+use super::{TIMEOUT, client_of, eventually};
 
 /// The client promises ten seconds. The test allows twice that for a busy machine.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(20);
-/// The fault lasts longer than the TTL, so a session survives only if the client renews it through another member.
+/// In the long run the fault outlasts the TTL, so a lock survives only if the client renews it through another member.
 const FAULT: Duration = TTL.saturating_add(Duration::from_secs(1));
 
 /// Runs a test on a new cluster of three members of each kind, at the same time.
@@ -26,7 +26,7 @@ async fn on_each(test: impl AsyncFn(&mut Cluster)) {
             test(&mut cluster).await;
         }
     };
-    futures::future::join_all(SERVERS.map(run)).await;
+    futures::future::join_all(kinds().map(run)).await;
 }
 
 /// Runs the workload during a fault of the leader and after its repair. The clients reach each member through a relay.
@@ -54,7 +54,10 @@ async fn with_fault_of_leader(
             took < RECOVERY_LIMIT,
             "writes recovered only after {took:?}"
         );
-        sleep(FAULT.saturating_sub(begin.elapsed())).await;
+        workload.wait_for_renewal(begin).await;
+        if is_long() {
+            sleep(FAULT.saturating_sub(begin.elapsed())).await;
+        }
         workload.assert_lock_held().await;
         repair(cluster, &relays, leader).await;
         cluster.ready().await;

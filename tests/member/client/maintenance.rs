@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use keystead_client::{KeyRange, Kind, Op, Put, Range, Txn};
-use keystead_tests::{Kind as Program, Server, oracle};
+use keystead_tests::{Kind as Program, Server, kinds, oracle};
 
 use super::{client, on_each};
 
@@ -68,7 +68,7 @@ async fn a_hash_belongs_to_a_revision_and_survives_a_defragmentation() {
 
 #[tokio::test]
 async fn a_full_store_raises_an_alarm_that_can_be_disarmed() {
-    for kind in super::SERVERS {
+    for kind in kinds() {
         let Some(server) = Server::start(kind, &["--quota-backend-bytes", "1000000"], &[]).await
         else {
             continue;

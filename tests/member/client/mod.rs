@@ -1,4 +1,4 @@
-//! Tests of the Rust client against whole members. Each test runs on Keystead and on real etcd, if it can be built, and
+//! Tests of the Rust client against whole members. Each test runs on Keystead, and in the long run also on etcd, and
 //! expects the same from both. There is one file per part of the client. `relay` is a proxy that breaks connections
 //! between a client and a member.
 
@@ -44,15 +44,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, KeyRange, Range};
-use keystead_tests::{Kind, Server, eventually};
+use keystead_tests::{Server, eventually, kinds};
 
 /// The time limit of each step, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The servers that every test runs on.
-const SERVERS: [Kind; 2] = [Kind::Keystead, Kind::Etcd];
-
-/// Runs a test on a new server of each kind, at the same time. Reports a skip if etcd is not installed.
+/// Runs a test on a new server of each of the [`kinds`], at the same time.
 async fn on_each(test: impl AsyncFn(&mut Server)) {
     on_each_with(&[], test).await;
 }
@@ -64,7 +61,7 @@ async fn on_each_with(arguments: &[&str], test: impl AsyncFn(&mut Server)) {
             test(&mut server).await;
         }
     };
-    futures::future::join_all(SERVERS.map(run)).await;
+    futures::future::join_all(kinds().map(run)).await;
 }
 
 /// A client of one server.

@@ -3,9 +3,9 @@
 use keystead_client::{
     Client, Compare, Delete, KeyRange, Kind, Op, OpResult, Outcome, Put, Range, Relation, Txn,
 };
-use keystead_tests::Cluster;
+use keystead_tests::{Cluster, kinds};
 
-use super::{SERVERS, client, on_each};
+use super::{client, on_each};
 
 fn put(key: &'static str, value: &'static str) -> Op {
     Op::Put(Put::new(key, value))
@@ -183,7 +183,7 @@ async fn an_invalid_transaction_is_refused_and_not_applied() {
 #[tokio::test]
 async fn a_refused_read_beside_a_write_has_an_unknown_outcome_because_etcd_writes_on_other_members()
 {
-    for server in SERVERS {
+    for server in kinds() {
         let Some(cluster) = Cluster::start(server, 2, &[]).await else {
             continue;
         };

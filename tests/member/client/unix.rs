@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, KeyRange, Notice, Watch};
-use keystead_tests::Server;
+use keystead_tests::{Server, kinds};
 use tokio::time::timeout;
 
-use super::{SERVERS, TIMEOUT};
+use super::TIMEOUT;
 
 #[tokio::test]
 async fn calls_watches_and_locks_over_a_socket_file_survive_a_restart() {
-    for kind in SERVERS {
+    for kind in kinds() {
         let Some(mut server) = Server::prepare(kind, &[], &[]) else {
             continue;
         };

@@ -1,6 +1,7 @@
 //! Clients that run during a fault: writers that record every answer, a watch, a session, a client that holds a lock
 //! and one that waits for it. At the end, all that they reported is compared with the stored keys.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -10,6 +11,7 @@ use std::time::{Duration, Instant};
 use keystead_client::{
     Client, KeyRange, LockGuard, Notice, Outcome, Range, Scan, Session, Watch, Watcher,
 };
+use keystead_tests::is_long;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -19,8 +21,6 @@ use super::{TIMEOUT, client_of, eventually};
 pub const TTL: Duration = Duration::from_secs(30);
 /// A write that takes longer counts as a problem.
 const SLOW_WRITE: Duration = Duration::from_secs(2);
-/// The pause between two writes of a writer.
-const WRITE_PAUSE: Duration = Duration::from_millis(5);
 const LOCK: &str = "lock";
 /// The writers write each key below this prefix once.
 const WRITES: &str = "writes/";
@@ -121,6 +121,15 @@ impl Workload {
         last.map_or(Duration::ZERO, |last| last.saturating_duration_since(fault))
     }
 
+    /// Waits until a renewal that was sent after `fault` has extended the session.
+    pub async fn wait_for_renewal(&self, fault: Instant) {
+        eventually("a renewal during the fault", async || {
+            let without_renewal = TTL.saturating_sub(fault.elapsed());
+            (self.session.remaining() > without_renewal).then_some(())
+        })
+        .await;
+    }
+
     /// Checks that guarded writes succeed, the waiting client did not get the lock, and the session is not lost.
     pub async fn assert_lock_held(&self) {
         eventually("a guarded write", async || {
@@ -176,10 +185,10 @@ impl Workload {
             seen, stored,
             "the watch must report every write once and in order"
         );
+        let stored: HashMap<_, _> = stored.into_iter().collect();
         let ledger = self.ledger.lock().expect("not poisoned");
         for (key, reported) in &ledger.writes {
-            let found = stored.iter().find(|(stored, _)| stored == key);
-            let revision = found.map(|(_, revision)| *revision);
+            let revision = stored.get(key).copied();
             let correct = match reported {
                 Ok(reported) => revision == Some(*reported),
                 Err(Outcome::NotApplied) => revision.is_none(),
@@ -211,6 +220,7 @@ async fn client_that_uses(addresses: [SocketAddr; 3], address: SocketAddr) -> Cl
 
 async fn write(writer: usize, client: Client, ledger: Arc<Mutex<Ledger>>, stop: Arc<AtomicBool>) {
     let ledger = || ledger.lock().expect("not poisoned");
+    let pause = Duration::from_millis(if is_long() { 5 } else { 25 });
     let mut number = 0;
     while !stop.load(Relaxed) {
         let key = format!("{WRITES}{writer}/{number}");
@@ -227,7 +237,7 @@ async fn write(writer: usize, client: Client, ledger: Arc<Mutex<Ledger>>, stop: 
             let reported = written.map_err(|error| error.outcome);
             ledger.writes.push((key, reported));
         }
-        sleep(WRITE_PAUSE).await;
+        sleep(pause).await;
     }
 }
 

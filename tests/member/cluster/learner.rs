@@ -9,7 +9,7 @@ use keystead_proto::etcdserverpb::{
     MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, RangeRequest, StatusRequest,
     WatchRequest,
 };
-use keystead_tests::{Cluster, Kind, Link, Unary, eventually, http, oracle};
+use keystead_tests::{Cluster, Kind, Link, Unary, eventually, http, kinds, oracle};
 use tokio::process::Command;
 use tokio::time::sleep;
 use tonic::{Request, Status};
@@ -25,7 +25,7 @@ const NOT_ON_A_LEARNER: &str = "etcdserver: rpc not supported for learner";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_catches_up_is_promoted_and_exits_after_its_removal() {
-    for kind in [Kind::Etcd, Kind::Keystead] {
+    for kind in kinds() {
         if let Some(mut cluster) = Cluster::prepare_with_spares(kind, 3, 1, &[]).await {
             run_learner(&mut cluster).await;
         }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::MemberAddRequest;
-use keystead_tests::{Cluster, Kind};
+use keystead_tests::{Cluster, Kind, kinds};
 
 use super::add_member;
 
@@ -12,7 +12,7 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
 
 #[tokio::test]
 async fn members_change_once_the_present_ones_have_been_connected_for_some_time() {
-    tokio::join!(add_early(Kind::Etcd), add_early(Kind::Keystead));
+    futures::future::join_all(kinds().map(add_early)).await;
 }
 
 /// Adds a member to a new cluster as early as possible.

@@ -2,21 +2,27 @@
 //! and restarts the server itself.
 
 use std::process::Command;
+use std::thread;
 
-use keystead_tests::{Kind, Server, oracle};
+use keystead_tests::{Kind, Server, oracle, skip_unless_long};
 
 #[test]
 fn go_locks_elections_transactions_and_watches_survive_restarts() {
-    for kind in [Kind::Etcd, Kind::Keystead] {
-        let Some(server) = Server::prepare(kind, &[], &[]) else {
-            continue;
-        };
-        check(&server, &format!("http://{}", server.address()));
-    }
+    // Both run at the same time, because the program waits for leases most of the time.
+    thread::scope(|scope| {
+        for kind in [Kind::Etcd, Kind::Keystead] {
+            if let Some(server) = Server::prepare(kind, &[], &[]) {
+                scope.spawn(move || check(&server, &format!("http://{}", server.address())));
+            }
+        }
+    });
 }
 
 #[test]
 fn the_go_client_works_over_a_unix_socket() {
+    if skip_unless_long() {
+        return;
+    }
     let directory = tempfile::tempdir().expect("a directory");
     let url = format!("unix://{}", directory.path().join("etcd:2379").display());
     let arguments = ["--listen-client-urls", &url];

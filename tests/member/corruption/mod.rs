@@ -14,7 +14,7 @@ use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, PutRequest, RangeRequest,
 };
-use keystead_tests::{Cluster, Kind, Unary, eventually, oracle};
+use keystead_tests::{Cluster, Kind, Unary, eventually, kinds, oracle};
 use tonic::{Code, Status};
 
 /// The value that the test writes, and what it changes this value to on one member's disk.
@@ -22,9 +22,9 @@ const WRITTEN: &[u8] = b"as it was written";
 const ALTERED: &[u8] = b"as it was altered";
 const KEY: &str = "k";
 
-/// Runs a test on a new cluster of three etcd members, then on one of Keystead.
-async fn on_both_servers(arguments: &[&str], test: impl AsyncFn(&mut Cluster)) {
-    for kind in [Kind::Etcd, Kind::Keystead] {
+/// Runs a test on a new cluster of three members of each of the [`kinds`].
+async fn on_each(arguments: &[&str], test: impl AsyncFn(&mut Cluster)) {
+    for kind in kinds() {
         if let Some(mut cluster) = Cluster::start(kind, 3, arguments).await {
             println!("on {kind:?}");
             test(&mut cluster).await;
@@ -209,7 +209,7 @@ async fn assert_etcdctl_prints_alarm(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_periodic_check_names_the_corrupt_member_and_the_alarm_stops_writes() {
-    on_both_servers(&["--corrupt-check-time", "300ms"], async |cluster| {
+    on_each(&["--corrupt-check-time", "300ms"], async |cluster| {
         let (other, altered, id) = alter_a_follower(cluster, alter_with_valid_checksums).await;
         cluster.member(altered).launch();
         cluster.ready().await;
@@ -244,7 +244,7 @@ async fn the_compaction_hash_check_names_the_corrupt_member() {
         "--compact-hash-check-time",
         "300ms",
     ];
-    on_both_servers(&checks, async |cluster| {
+    on_each(&checks, async |cluster| {
         let (other, altered, id) = alter_a_follower(cluster, alter_with_valid_checksums).await;
         cluster.member(altered).launch();
         cluster.ready().await;
@@ -286,7 +286,7 @@ async fn with_the_compaction_hash_check_a_compaction_finds_damage_in_an_unchange
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_corrupt_member_does_not_start_with_the_initial_check() {
     let check = ["--feature-gates", "InitialCorruptCheck=true"];
-    on_both_servers(&check, async |cluster| {
+    on_each(&check, async |cluster| {
         let (other, altered, id) = alter_a_follower(cluster, alter_with_valid_checksums).await;
         let ended = cluster.member(altered).try_restart().await;
         let ended = ended.expect_err("the member is corrupt");

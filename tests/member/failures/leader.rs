@@ -6,14 +6,12 @@ use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keystead_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseTimeToLiveRequest, MoveLeaderRequest, PutRequest, StatusRequest,
 };
-use keystead_tests::{Cluster, Kind, Link, Unary, keep_alive};
+use keystead_tests::{Cluster, Kind, Link, Unary, keep_alive, kinds};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::{
-    ANSWER_LIMIT, PROGRAMS, eventually, get, leader_among, on_each, put, put_eventually, within,
-};
+use super::{ANSWER_LIMIT, eventually, get, leader_among, on_each, put, put_eventually, within};
 
 pub(super) const TTL_SECS: i64 = 8;
 /// The number of reads that wait in the sockets of the paused leader.
@@ -137,7 +135,7 @@ const HANDOVERS: usize = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_stopped_transfers_its_leadership_first() {
-    for kind in PROGRAMS {
+    for kind in kinds() {
         let Some(mut cluster) = Cluster::start(kind, 3, &[]).await else {
             continue;
         };

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keystead_proto::etcdserverpb::{LeaseGrantRequest, MoveLeaderRequest};
-use keystead_tests::{Cluster, Kind, Server, Unary, http, keep_alive};
+use keystead_tests::{Cluster, Kind, Server, Unary, http, keep_alive, skip_unless_long};
 use tokio::time::sleep;
 
 use super::leader::{TTL_SECS, grant, time_to_live};
@@ -29,6 +29,10 @@ async fn a_lease_can_be_renewed_through_any_member() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_leader_restarts_the_ttl_of_every_lease() {
+    // The server's `lease::reaper` and the simulation test this in virtual time.
+    if skip_unless_long() {
+        return;
+    }
     on_each(async |cluster| {
         let old = cluster.leader().await;
         let others: Vec<usize> = (0..3).filter(|it| *it != old).collect();
@@ -58,6 +62,10 @@ async fn a_new_leader_restarts_the_ttl_of_every_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_quorum_steps_down_and_that_time_does_not_count_for_leases() {
+    // The server's `lease::checkpointer` and the simulation test this in virtual time.
+    if skip_unless_long() {
+        return;
+    }
     on_each(async |cluster| {
         let leader = cluster.leader().await;
         let followers = [(leader + 1) % 3, (leader + 2) % 3];

@@ -1,4 +1,4 @@
-//! Single faults at critical moments, on Keystead and on real etcd, if it can be built. `chaos` tests random faults.
+//! Single faults at critical moments, on Keystead and, in the long run, on etcd. `chaos` tests random faults.
 
 mod auto_start;
 mod bootstrap;
@@ -20,7 +20,7 @@ mod volumes;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{PutRequest, RangeRequest};
-use keystead_tests::{Cluster, Kind, Server, Unary, eventually};
+use keystead_tests::{Cluster, Server, Unary, eventually, kinds};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -30,15 +30,12 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// Longer than the timeout of a request on the member: 5 s and two election timeouts.
 const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 
-/// The programs that every test runs on.
-const PROGRAMS: [Kind; 2] = [Kind::Etcd, Kind::Keystead];
-
 /// Short timers, so that an election takes less than a second.
 const TIMING: [&str; 4] = ["--heartbeat-interval", "50", "--election-timeout", "500"];
 
 /// Runs a test on a new cluster of three members of each program, one after the other.
 async fn on_each(test: impl AsyncFn(&mut Cluster)) {
-    for kind in PROGRAMS {
+    for kind in kinds() {
         if let Some(mut cluster) = Cluster::start(kind, 3, &TIMING).await {
             println!("on {kind:?}");
             test(&mut cluster).await;

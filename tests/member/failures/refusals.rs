@@ -1,13 +1,13 @@
 //! Members that cannot join because of their flags or because they were removed. Both programs log the same reason.
 
 use keystead_proto::etcdserverpb::MemberRemoveRequest;
-use keystead_tests::{Cluster, Unary};
+use keystead_tests::{Cluster, Unary, kinds};
 
-use super::{PROGRAMS, TIMING, eventually, on_each, put_eventually};
+use super::{TIMING, eventually, on_each, put_eventually};
 
 /// Runs a test on three members of each program that are prepared but not started.
 async fn on_each_prepared(test: impl AsyncFn(&mut Cluster)) {
-    for kind in PROGRAMS {
+    for kind in kinds() {
         if let Some(mut cluster) = Cluster::prepare(kind, 3, &TIMING).await {
             println!("on {kind:?}");
             test(&mut cluster).await;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use keystead_tests::{Cluster, Kind, Link};
+use keystead_tests::{Cluster, Kind, Link, kinds};
 use tokio::time::sleep;
 use tonic::{Code, Status};
 
-use super::{PROGRAMS, TIMING, put, put_eventually};
+use super::{TIMING, put, put_eventually};
 
 /// Long enough for the follower to send the write to the leader.
 const SEND_TIME: Duration = Duration::from_millis(500);
@@ -19,7 +19,7 @@ const TRIES: usize = 5;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_lost_with_a_connection_between_members_times_out_with_that_reason() {
     // Both run at the same time, because each write takes the full timeout of a member.
-    join_all(PROGRAMS.map(lose_a_write)).await;
+    join_all(kinds().map(lose_a_write)).await;
 }
 
 async fn lose_a_write(kind: Kind) {

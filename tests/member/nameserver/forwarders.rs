@@ -7,7 +7,7 @@ use std::path::Path;
 
 use hickory_resolver::proto::op::{Message, Query};
 use hickory_resolver::proto::rr::{Name, RecordType};
-use keystead_tests::free_address;
+use keystead_tests::{free_address, skip_unless_long};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::net::UdpSocket;
@@ -41,8 +41,11 @@ impl Forwarder {
         self.process.signal(Signal::HUP);
     }
 
-    /// Starts those of dnsmasq, BIND and CoreDNS that are installed.
+    /// Starts those of dnsmasq, BIND and CoreDNS that are installed, only in the long run.
     pub async fn all(nameserver: &Nameserver, upstream: &Forwarder) -> Vec<Forwarder> {
+        if skip_unless_long() {
+            return Vec::new();
+        }
         let folder = || tempfile::tempdir().expect("a temporary directory");
         let recipe = |text| recipe(text).replace("8600", &nameserver.dns.port().to_string());
         let upstream_port = upstream.address.port();

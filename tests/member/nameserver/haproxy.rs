@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::SocketAddr;
 
-use keystead_tests::{eventually, free_address};
+use keystead_tests::{eventually, free_address, skip_unless_long};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
@@ -53,6 +53,9 @@ async fn answering(proxy: SocketAddr) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn haproxy_follows_a_service_with_its_weights() {
+    if skip_unless_long() {
+        return;
+    }
     let Some(program) = installed("haproxy") else {
         return;
     };

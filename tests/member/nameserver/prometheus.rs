@@ -3,7 +3,7 @@
 use std::fs;
 
 use http::Request;
-use keystead_tests::{Server, eventually, free_address, http};
+use keystead_tests::{Server, eventually, free_address, http, skip_unless_long};
 use serde_json::{Value, json};
 
 use super::process::{Nameserver, Process, get};
@@ -59,6 +59,9 @@ async fn the_targets_have_the_labels_of_their_endpoints() {
 
 #[tokio::test]
 async fn prometheus_finds_a_target_and_scrapes_it() {
+    if skip_unless_long() {
+        return;
+    }
     let Some(program) = installed("prometheus") else {
         return;
     };

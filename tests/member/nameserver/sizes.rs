@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hickory_resolver::proto::rr::RecordType::{A, AAAA};
-use keystead_tests::Server;
+use keystead_tests::{Server, skip_unless_long};
 use serde_json::Value;
 
 use super::dig::Dig;
@@ -14,6 +14,9 @@ use super::{add, client};
 
 #[tokio::test]
 async fn a_large_service_resolves_behind_every_forwarder() {
+    if skip_unless_long() {
+        return;
+    }
     let (Some(dig), Some(upstream)) = (Dig::installed(), Forwarder::upstream("").await) else {
         return;
     };

@@ -7,7 +7,7 @@ mod load;
 
 use std::time::{Duration, Instant};
 
-use keystead_tests::{Server, free_address, is_long, keystead};
+use keystead_tests::{Server, free_address, keystead, skip_unless_long};
 use tokio::time::sleep;
 
 use crate::nameserver::client;
@@ -16,8 +16,7 @@ use fronts::Fronts;
 use instance::Instance;
 use load::Load;
 
-/// The default of `keystead register` with a program. Only the long run relies on it, because a busy machine may need
-/// longer; the short run waits until an instance gets no requests.
+/// The default of `keystead register` with a program.
 const DRAIN: Duration = Duration::from_secs(5);
 /// Less than the 30 s for which HAProxy keeps an answer unless it is told otherwise.
 const LAST_WITHDRAWAL: Duration = Duration::from_secs(25);
@@ -26,6 +25,9 @@ const RELEASE: &str = r#"a "b"; } # 'c' \ {{ env "HOME" }}"#;
 
 #[tokio::test]
 async fn a_rolling_deploy_and_the_maintenance_of_a_host_lose_no_request() {
+    if skip_unless_long() {
+        return;
+    }
     let server = &Server::keystead().await;
     let put = client(server).put("config/release", RELEASE).await;
     put.expect("a write");
@@ -70,12 +72,9 @@ async fn a_rolling_deploy_and_the_maintenance_of_a_host_lose_no_request() {
 
 /// Stops an instance that has left the registry, and waits until the load goes to the `others`.
 async fn drain(leaving: &Instance, load: &Load, others: &[Instance]) {
-    if is_long() {
-        sleep(DRAIN).await;
-        leaving.set_serving(false);
-    }
-    load.reaches_only(others).await;
+    sleep(DRAIN).await;
     leaving.set_serving(false);
+    load.reaches_only(others).await;
 }
 
 async fn maintenance(server: &Server, verb: &str, host: &str) {

@@ -20,17 +20,17 @@ use std::process::Output;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions};
-use keystead_tests::{Kind, Server, eventually, keystead};
+use keystead_tests::{Server, eventually, keystead, kinds};
 use tokio::process::Command;
 
-/// Runs a test on a new server of each kind.
+/// Runs a test on a new server of each of the [`kinds`].
 async fn on_each(test: impl AsyncFn(&Server)) {
     let run = async |kind| {
         if let Some(server) = Server::start(kind, &[], &[]).await {
             test(&server).await;
         }
     };
-    futures::future::join_all([Kind::Keystead, Kind::Etcd].map(run)).await;
+    futures::future::join_all(kinds().map(run)).await;
 }
 
 /// A command for a server.

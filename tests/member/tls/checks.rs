@@ -2,12 +2,12 @@
 
 use std::process::Stdio;
 
-use keystead_tests::{Issued, keystead};
+use keystead_tests::{Issued, keystead, kinds};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{BOTH, Secured, TIMEOUT, start};
+use super::{Secured, TIMEOUT, start};
 
 #[tokio::test]
 async fn a_check_has_its_own_authority_name_and_certificate() {
@@ -24,7 +24,7 @@ async fn a_check_has_its_own_authority_name_and_certificate() {
     let both = [&trust[..], &identity].concat();
     let renamed = [&both[..], &["--check-server-name", "api.test"]].concat();
     let unverified = [&identity[..], &["--check-skip-tls-verify"]].concat();
-    for kind in BOTH {
+    for kind in kinds() {
         let flags = secured.flags_with_client_auth();
         let Some(server) = start(kind, &flags, ca, Some(&client)).await else {
             continue;

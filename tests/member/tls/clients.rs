@@ -5,11 +5,11 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::future::join_all;
-use keystead_tests::{Authority, Issued, Kind, Server, eventually};
+use keystead_tests::{Authority, Issued, Kind, Server, eventually, kinds};
 use rcgen::{ExtendedKeyUsagePurpose, SerialNumber};
 use tokio::net::TcpStream;
 
-use super::{BOTH, Secured, TIMEOUT, client, etcdctl, start};
+use super::{Secured, TIMEOUT, client, etcdctl, start};
 
 #[tokio::test]
 async fn client_certificates_are_checked_by_the_rules_of_etcd() {
@@ -50,7 +50,7 @@ async fn client_certificates_are_checked_by_the_rules_of_etcd() {
         ("for another host", Some(&other_host), false),
         ("for servers", Some(&for_servers), false),
     ];
-    for kind in BOTH {
+    for kind in kinds() {
         let Some(server) = start(kind, &flags, &authority.ca, Some(&known)).await else {
             continue;
         };
@@ -73,7 +73,7 @@ async fn client_certificates_are_checked_by_the_rules_of_etcd() {
 
 #[tokio::test]
 async fn clients_can_trust_the_file_of_a_generated_certificate() {
-    for kind in BOTH {
+    for kind in kinds() {
         let Some(mut server) = Server::prepare(kind, &["--auto-tls"], &[]) else {
             continue;
         };
@@ -102,7 +102,7 @@ async fn clients_can_trust_the_file_of_a_generated_certificate() {
 #[tokio::test]
 async fn one_port_accepts_plain_text_and_tls_if_it_has_two_urls() {
     let secured = Secured::new();
-    for kind in BOTH {
+    for kind in kinds() {
         let Some(mut server) = Server::prepare(kind, &secured.flags(), &[]) else {
             continue;
         };

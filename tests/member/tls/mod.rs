@@ -19,6 +19,7 @@ use keystead_tests::{Authority, Issued, Kind, Server, oracle};
 use tempfile::TempDir;
 use tokio::process::Command;
 
+/// For the tests that compare the responses of both servers.
 const BOTH: [Kind; 2] = [Kind::Etcd, Kind::Keystead];
 /// The time limit of calls that must succeed, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,9 +1,9 @@
 //! Invalid TLS flags are refused with etcd's exit code and message.
 
 use futures::future::join_all;
-use keystead_tests::Server;
+use keystead_tests::{Server, kinds};
 
-use super::{BOTH, Secured};
+use super::Secured;
 
 #[tokio::test]
 async fn invalid_tls_flags_are_refused_with_the_errors_of_etcd() {
@@ -65,7 +65,7 @@ async fn invalid_tls_flags_are_refused_with_the_errors_of_etcd() {
             "KeyFile and CertFile are not presented",
         ),
     ];
-    for kind in BOTH {
+    for kind in kinds() {
         let refused = cases.iter().map(async |(flags, sentence)| {
             let flags: Vec<_> = flags.split_whitespace().collect();
             let Some(mut server) = Server::prepare(kind, &flags, &[]) else {

@@ -3,13 +3,13 @@
 use std::fs;
 use std::time::Duration;
 
-use keystead_tests::Authority;
+use keystead_tests::{Authority, kinds};
 
-use super::{BOTH, Secured, TIMEOUT, client, start};
+use super::{Secured, TIMEOUT, client, start};
 
 #[tokio::test]
 async fn new_connections_use_a_replaced_certificate_and_old_ones_stay_open() {
-    for kind in BOTH {
+    for kind in kinds() {
         let secured = Secured::new();
         let ca = &secured.authority.ca;
         let Some(server) = start(kind, &secured.flags(), ca, None).await else {

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use keystead_tests::{free_address, output_of, skip};
+use keystead_tests::{free_address, output_of, skip, skip_unless_long};
 use serde_json::json;
 
 use super::Place;
@@ -23,6 +23,9 @@ async fn a_recorder_that_has_stored_nothing_raises_one_alert() {
     let words = rules.split(|letter: char| !letter.is_ascii_lowercase() && letter != '_');
     for name in words.filter(|it| it.starts_with("keystead_")) {
         assert!(metrics.contains(&format!("# TYPE {name} ")), "{name}");
+    }
+    if skip_unless_long() {
+        return;
     }
     if Command::new("promtool").arg("--version").output().is_err() {
         return skip("promtool is not installed");

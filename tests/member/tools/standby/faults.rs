@@ -6,7 +6,9 @@ use std::time::Duration;
 use keystead_client::{
     Access, Client, Compact, Delete, Grant, KeyRange, Op, Permission, Put, Range, Result, Txn,
 };
-use keystead_tests::{Kind, Random, TINY_LIMITS, eventually, is_long, seed, skip, times};
+use keystead_tests::{
+    Kind, Random, TINY_LIMITS, eventually, is_long, seed, skip_unless_long, times,
+};
 
 use super::site::{Site, put};
 
@@ -35,8 +37,8 @@ async fn a_standby_of_three_members_has_all_of_keystead_after_kills_and_a_gap() 
 
 #[tokio::test]
 async fn a_standby_of_three_members_has_all_of_etcd_after_kills_and_a_gap() {
-    if !is_long() {
-        return skip("only the long run has time for it");
+    if skip_unless_long() {
+        return;
     }
     run_programs(Kind::Etcd, 3).await;
 }

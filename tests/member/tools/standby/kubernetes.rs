@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use keystead_proto::etcdserverpb::PutRequest;
 use keystead_tests::{
-    Authority, Kind, MemoryCgroup, Server, Unary, eventually, free_address, http, is_long, skip,
+    Authority, Kind, MemoryCgroup, Server, Unary, eventually, free_address, http, skip,
+    skip_unless_long,
 };
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -26,8 +27,8 @@ const OBJECTS: usize = 30;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kube_apiserver_moves_from_etcd_without_a_restart() {
-    if !is_long() {
-        return skip("only the long run has time for it");
+    if skip_unless_long() {
+        return;
     }
     let Some(program) = kube_apiserver().await else {
         return skip("kube-apiserver is missing, and micromamba could not install it");
@@ -90,8 +91,8 @@ async fn kube_apiserver_moves_from_etcd_without_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kube_apiserver_becomes_ready_with_56_mb_of_secrets_on_a_member_with_512_mib() {
     const SECRETS: usize = 1400;
-    if !is_long() {
-        return skip("only the long run has time for it");
+    if skip_unless_long() {
+        return;
     }
     let Some(program) = kube_apiserver().await else {
         return skip("kube-apiserver is missing, and micromamba could not install it");

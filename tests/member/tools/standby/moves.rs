@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use keystead_client::{Client, Error, Header, KeyRange, Permission};
-use keystead_tests::{Authority, Kind, eventually, is_long, oracle, skip};
+use keystead_tests::{Authority, Kind, eventually, is_long, oracle, skip_unless_long};
 use tempfile::TempDir;
 use tokio::process::Command;
 
@@ -44,8 +44,8 @@ async fn clients_with_passwords_move_from_etcd_with_a_proxy() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_with_signed_tokens_may_name_both_clusters() {
-    if !is_long() {
-        return skip("only the long run has time for it");
+    if skip_unless_long() {
+        return;
     }
     for kind in [Kind::Etcd, Kind::Keystead] {
         move_clients(kind, 3, Login::SignedToken, Route::BothClusters).await;
