@@ -143,7 +143,7 @@ mod tests {
     fn deep(depth: usize) -> Bytes {
         // Built backwards, so that no level copies the levels inside it.
         let mut reversed = Vec::new();
-        for tag in [0x22, 0x12].repeat(depth - 1) {
+        for tag in [0x22_u8, 0x12].repeat(depth - 1) {
             let mut head = vec![tag];
             encoding::encode_varint(reversed.len() as u64, &mut head);
             reversed.extend(head.into_iter().rev());

@@ -3,6 +3,8 @@
 
 use std::process::{Command, ExitStatus};
 
+use keystead_harness::{is_long, skip_unless_long, times};
+
 const SIMULATION: &str = env!("CARGO_BIN_EXE_keystead-simulation");
 
 fn simulate(arguments: &[&str]) -> ExitStatus {
@@ -12,7 +14,8 @@ fn simulate(arguments: &[&str]) -> ExitStatus {
 
 #[test]
 fn a_seed_always_gives_the_same_run() {
-    for seed in ["3", "4"] {
+    let seeds: &[&str] = if is_long() { &["3", "4"] } else { &["4"] };
+    for &seed in seeds {
         let run = || {
             let output = Command::new(SIMULATION).args(["--seed", seed]).output();
             String::from_utf8(output.expect("the simulation is built").stdout)
@@ -27,12 +30,13 @@ fn a_seed_always_gives_the_same_run() {
 /// `tests/failpoints/run` requires that this test fails while certain bugs are enabled.
 #[test]
 fn a_few_seeds_keep_the_rules() {
-    assert!(simulate(&["--fixed", "8", "--fresh", "0", "--stop"]).success());
+    let seeds = times("KEYSTEAD_SIMULATION_SEEDS", 3, 8).to_string();
+    assert!(simulate(&["--fixed", &seeds, "--fresh", "0", "--stop"]).success());
 }
 
 #[test]
 fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
-    let seeds = if keystead_harness::is_long() { 200 } else { 2 };
+    let seeds = if is_long() { 200 } else { 2 };
     for seed in 1..=seeds {
         assert!(simulate(&["--auto-start", "--seed", &seed.to_string()]).success());
     }
@@ -40,8 +44,8 @@ fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
 
 #[test]
 fn many_seeds_keep_the_rules_and_reach_every_situation() {
-    if std::env::var_os("KEYSTEAD_TEST_LONG").is_none() {
-        return keystead_harness::skip("only the long run tries new seeds");
+    if skip_unless_long() {
+        return;
     }
     assert!(simulate(&["--fixed", "50", "--fresh", "1000"]).success());
 }

@@ -46,7 +46,7 @@ async fn certificates_and_keys_are_judged_as_by_etcd() {
 
 #[tokio::test]
 async fn a_damaged_extension_that_etcd_refuses_is_refused() {
-    let cases = times("KEYSTEAD_CERTIFICATES", 800, 30_000);
+    let cases = times("KEYSTEAD_CERTIFICATES", 200, 30_000);
     let on_purpose = [&ON_PURPOSE[..], &["is malformed"]].concat();
     let Some(tally) = compare(cases, &["-damaging"], &on_purpose).await else {
         return;

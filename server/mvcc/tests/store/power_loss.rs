@@ -2,6 +2,7 @@
 //! skipped, with a message, on machines that cannot mount a FUSE file system.
 
 use bytes::Bytes;
+use keystead_harness::is_long;
 use keystead_lossyfs::{Errno, Fault, LossyFs};
 use keystead_mvcc::{Opened, Query, Read, Store};
 use tempfile::TempDir;
@@ -73,7 +74,8 @@ fn flushed_data_survives_a_power_failure_even_in_a_new_store() {
 fn a_first_start_interrupted_by_a_power_failure_can_be_repeated() {
     let at = tempfile::tempdir().expect("a directory");
     let dir = at.path().to_owned();
-    for (after, seed) in (0..).map(|number| (number / SEEDS, number % SEEDS)) {
+    let per_operation = if is_long() { SEEDS } else { 3 };
+    for (after, seed) in (0..).map(|number| (number / per_operation, number % SEEDS)) {
         let disk = LossyFs::default();
         disk.fail(Some(Fault {
             after,

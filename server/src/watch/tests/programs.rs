@@ -2,6 +2,7 @@
 //! slow disk. The checker then examines what each stream was sent.
 
 use bytes::Bytes;
+use keystead_harness::times;
 use keystead_mvcc::Row;
 use keystead_proto::etcdserverpb::WatchResponse;
 use proptest::prelude::*;
@@ -242,7 +243,7 @@ fn tiny() -> Limits {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(times("KEYSTEAD_WATCH_PROGRAMS", 80, 400) as u32))]
 
     #[test]
     fn every_stream_of_a_random_program_keeps_the_rules(

@@ -239,7 +239,8 @@ fn check_all(
 #[test]
 fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_changed() {
     let mut total = 0;
-    for seed in 0..6 {
+    let seeds = keystead_harness::times("KEYSTEAD_WAL_SEEDS", 2, 6);
+    for seed in 0..seeds {
         println!("seed {seed}");
         let mut random = Random(seed);
         let (steps, models) = adapt(&random_steps(&mut random, 40), &Model::default());
@@ -256,7 +257,10 @@ fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_cha
         }
     }
     println!("{total} states");
-    assert!(total > 10_000, "only {total} states were opened");
+    assert!(
+        total as u64 > 1_700 * seeds,
+        "only {total} states were opened"
+    );
 }
 
 #[test]
