@@ -159,7 +159,7 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
         .try_get_matches_from(&args)
         .and_then(|matches| {
             let mut line = CommandLine::from_arg_matches(&matches)?;
-            line.globals.note_sources(&matches);
+            line.globals.record_sources(&matches);
             Ok(line)
         });
     let CommandLine { globals, command } = match read {

@@ -18,7 +18,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::error_output::ErrorOutput;
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// The default time limit of a command, as in etcdctl.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -147,8 +147,8 @@ impl Context {
     ///
     /// # Errors
     /// See [`Printer::print`].
-    pub fn print(&self, answer: &Answer) -> Result<()> {
-        self.printer.print(answer)
+    pub fn print(&self, response: &Response) -> Result<()> {
+        self.printer.print(response)
     }
 
     /// Creates a client for a single endpoint.

@@ -47,7 +47,7 @@ fn log(message: &str, fields: &Value) {
 }
 
 /// What etcdutl says about a file whose digest is missing or wrong. It checks that before anything else.
-pub fn digest_fault(path: &Path) -> Option<String> {
+pub fn digest_error(path: &Path) -> Option<String> {
     let mut file = File::open(path).ok()?;
     let size_bytes = file.metadata().ok().filter(|it| it.is_file())?.len();
     if size_bytes % BLOCK_BYTES != DIGEST_BYTES {

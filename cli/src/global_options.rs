@@ -137,7 +137,7 @@ const CONNECTION: [&str; 7] = [
 
 impl GlobalOptions {
     /// Records the source of each value, which determines the options that a profile overrides.
-    pub fn note_sources(&mut self, matches: &ArgMatches) {
+    pub fn record_sources(&mut self, matches: &ArgMatches) {
         let sources = CONNECTION
             .into_iter()
             .filter_map(|id| Some((id, matches.value_source(id)?)));

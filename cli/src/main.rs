@@ -15,15 +15,15 @@ mod global_options;
 mod go_format;
 mod help;
 mod member_name;
-mod moment;
 mod option_order;
 mod output;
-mod past;
 mod pflag;
 mod progress_bar;
+mod revision_or_time;
 mod serve;
 mod service_log;
 mod terminal;
+mod timestamp;
 mod version;
 
 use std::ffi::OsString;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use keystead_logging::WarningRate;
+use keystead_logging::WarningRateLimit;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
@@ -22,6 +22,6 @@ pub fn start(own: &str) -> io::Result<()> {
         .with_target(false);
     let log = tracing_subscriber::registry().with(levels);
     // With `--debug` there is a log already.
-    let _ = log.with(WarningRate::start()?).with(lines).try_init();
+    let _ = log.with(WarningRateLimit::start()?).with(lines).try_init();
     Ok(())
 }

@@ -6,7 +6,7 @@ use clap::Subcommand;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::Context;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Lists and disarms alarms. While an alarm is active, the cluster refuses writes
 #[derive(Subcommand)]
@@ -35,7 +35,7 @@ impl Alarm {
         }
         let raised = context.client.alarms().await?;
         let Alarm::Disarm { .. } = self else {
-            return context.print(&Answer::Alarms {
+            return context.print(&Response::Alarms {
                 header: Some(&raised.header),
                 alarms: &raised.alarms,
             });
@@ -44,7 +44,7 @@ impl Alarm {
         for alarm in raised.alarms {
             disarmed.extend(context.client.disarm(alarm).await?.alarms);
         }
-        context.print(&Answer::Alarms {
+        context.print(&Response::Alarms {
             header: None,
             alarms: &disarmed,
         })

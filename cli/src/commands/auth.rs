@@ -7,7 +7,7 @@ use keystead_client::Client;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::Context;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// The name of the administrator's user and role.
 const ROOT: &str = "root";
@@ -58,7 +58,7 @@ impl Auth {
             }
             Auth::Status { .. } => {
                 let status = context.client.auth_status().await?;
-                context.print(&Answer::AuthStatus(&status))
+                context.print(&Response::AuthStatus(&status))
             }
         }
     }

@@ -17,11 +17,11 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::snapshot::NewMember;
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
-use crate::moment::{self, Moment};
 use crate::output::Printer;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::service_log;
 use crate::terminal::report;
+use crate::timestamp::{self, Timestamp};
 
 /// A restored state that is known only for a time this much before the wanted one is worth a warning.
 const TIME_TOLERANCE: Duration = Duration::from_secs(5);
@@ -34,15 +34,15 @@ pub enum Backup {
     Restore(Box<Restore>),
     /// Shows which revisions and times can be restored, and the gaps between them
     #[command(after_help = "Example: keystead backup list s3://backups/production")]
-    List(Place),
+    List(Location),
     /// Reads and replays the whole backup, and reports missing or damaged data
     #[command(after_help = "Example: keystead backup verify s3://backups/production")]
-    Verify(Readable),
+    Verify(Source),
 }
 
 /// Where the backup is.
 #[derive(Args)]
-pub struct Place {
+pub struct Location {
     /// A directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX. A bucket is configured with the
     /// environment variables AWS_*, AZURE_* or GOOGLE_*
     url: String,
@@ -53,9 +53,9 @@ pub struct Place {
 
 /// A backup, and the keys to read it.
 #[derive(Args)]
-pub struct Readable {
+pub struct Source {
     #[command(flatten)]
-    place: Place,
+    location: Location,
     /// A file with a private key for an encrypted backup, as age-keygen writes it. May be repeated
     #[arg(long, value_name = "FILE")]
     identity: Vec<PathBuf>,
@@ -68,7 +68,7 @@ pub struct Readable {
 )]
 pub struct Run {
     #[command(flatten)]
-    place: Place,
+    location: Location,
     /// Retention period: any state within it can be restored
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "7d")]
     retention: Duration,
@@ -93,13 +93,13 @@ pub struct Run {
 )]
 pub struct Restore {
     #[command(flatten)]
-    from: Readable,
+    from: Source,
     /// Restore the last state that had this revision
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..), conflicts_with = "time")]
     revision: Option<i64>,
     /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, '10m ago', or the output of `date`
-    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
-    time: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = timestamp::parse)]
+    time: Option<Timestamp>,
     /// Use only this backup chain. Required if the cluster lost its data, or has reused a revision number after a restore
     #[arg(long, value_name = "ID")]
     chain: Option<ChainId>,
@@ -119,10 +119,10 @@ impl Backup {
             Backup::Restore(restore) => {
                 with_scratch(async |scratch| restore.run(program, scratch).await).await
             }
-            Backup::List(place) => {
-                let listing = backup::list(&place.open()?).await?;
+            Backup::List(location) => {
+                let listing = backup::list(&location.open()?).await?;
                 warn(&listing.problems);
-                printer.print(&Answer::Backup(&listing))
+                printer.print(&Response::Backup(&listing))
             }
             Backup::Verify(from) => {
                 with_scratch(async |scratch| verify(&from, printer, scratch).await).await
@@ -131,7 +131,7 @@ impl Backup {
     }
 }
 
-impl Place {
+impl Location {
     fn open(&self) -> Result<Storage> {
         Ok(Storage::open(&self.url, self.instance_credentials)?)
     }
@@ -146,7 +146,7 @@ impl Run {
         options.http = self.http;
         options.recipients = Recipients::new(self.encrypt_to)?;
         let mut signals = StopSignals::listen()?;
-        let storage = Storage::create(&self.place.url, self.place.instance_credentials)?;
+        let storage = Storage::create(&self.location.url, self.location.instance_credentials)?;
         service_log::start("keystead_backup")?;
         Ok(backup::run(context.client, storage, options, signals.next()).await?)
     }
@@ -156,7 +156,7 @@ impl Restore {
     async fn run(self, program: &str, scratch: &Path) -> Result<()> {
         let target = match (self.revision, self.time) {
             (Some(revision), _) => Target::Revision(revision),
-            (None, Some(moment)) => Target::Time(moment.time.into()),
+            (None, Some(timestamp)) => Target::Time(timestamp.time.into()),
             (None, None) => Target::Newest,
         };
         let identities = Identities::read(&self.from.identity)?;
@@ -168,7 +168,7 @@ impl Restore {
             scratch: scratch.to_owned(),
         };
         if let Some(file) = &self.snapshot_file {
-            let restored = replay(&self.from.place, request(file.clone())).await?;
+            let restored = replay(&self.from.location, request(file.clone())).await?;
             let (keys, revision, file) = (restored.keys, restored.revision, file.display());
             anstream::eprintln!("Saved {keys} keys at revision {revision} to {file}");
             return Ok(());
@@ -193,7 +193,7 @@ impl Restore {
         let checked = snapshot::check_member(&config);
         checked.map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
         let file = scratch.join("restored.db");
-        let restored = replay(&self.from.place, request(file.clone())).await?;
+        let restored = replay(&self.from.location, request(file.clone())).await?;
         if has_peers(&config) && restored.is_last && self.revision.is_some() {
             anstream::eprintln!(
                 "Warning: this is the last revision in the backup. If the backup agent is still running, it may add leases or users to \
@@ -212,9 +212,9 @@ impl Restore {
 }
 
 /// Writes the snapshot file, and says which state it has.
-async fn replay(place: &Place, request: backup::Request) -> Result<backup::Restored> {
+async fn replay(location: &Location, request: backup::Request) -> Result<backup::Restored> {
     let target = request.target;
-    let restored = backup::restore(&place.open()?, request).await?;
+    let restored = backup::restore(&location.open()?, request).await?;
     warn(&restored.problems);
     let (revision, time, chain) = (restored.revision, restored.time, restored.chain);
     anstream::eprintln!("Replayed chain {chain} up to revision {revision}, the state at {time}");
@@ -235,11 +235,11 @@ async fn replay(place: &Place, request: backup::Request) -> Result<backup::Resto
     Ok(restored)
 }
 
-async fn verify(from: &Readable, printer: Printer, scratch: &Path) -> Result<()> {
+async fn verify(from: &Source, printer: Printer, scratch: &Path) -> Result<()> {
     let identities = Identities::read(&from.identity)?;
-    let verified = backup::verify(&from.place.open()?, identities, scratch.to_owned()).await?;
+    let verified = backup::verify(&from.location.open()?, identities, scratch.to_owned()).await?;
     let listing = &verified.listing;
-    printer.print(&Answer::Backup(listing))?;
+    printer.print(&Response::Backup(listing))?;
     if listing.problems.is_empty() {
         let snapshots = listing.spans.iter().map(|it| it.snapshots).sum::<usize>();
         let pieces = verified.pieces;

@@ -19,7 +19,7 @@ use crate::commands::init::{ValidityOption, quoted, start_commands, validity};
 use crate::context::{Context, bytes};
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::terminal::report;
 
 /// The default time limit of a call. It leaves time to pass over the endpoints of dead members.
@@ -262,7 +262,9 @@ impl Cert {
                 revoke(&folder, &names, which, force, globals, &printer).await
             }
             Cert::RotateCa { folder, step } => rotate(&folder, step, &printer),
-            Cert::List { folder } => printer.print(&Answer::Certificates(&certificates(&folder)?)),
+            Cert::List { folder } => {
+                printer.print(&Response::Certificates(&certificates(&folder)?))
+            }
         }
     }
 }

@@ -5,7 +5,7 @@ use keystead_client::Compact;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::past::Past;
+use crate::revision_or_time::RevisionOrTime;
 
 /// Deletes the history before a revision or a time
 #[derive(Args)]
@@ -26,10 +26,10 @@ impl Compaction {
                 "compaction command needs 1 argument",
             ));
         };
-        let past: Past = revision
+        let target: RevisionOrTime = revision
             .parse()
             .map_err(|why| CommandError::new(Exit::Error, format!("{revision:?}: {why}")))?;
-        let revision = past.last(&context.client, false).await?;
+        let revision = target.last(&context.client, false).await?;
         let compact = Compact {
             revision,
             physical: self.physical,

@@ -10,7 +10,7 @@ use crate::command_error::{CommandError, Result};
 use crate::commands::get::key_range;
 use crate::context::Context;
 use crate::go_format::quote;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// How long the user can cancel the deletion of a range, in case the second argument was not meant
 /// as its end.
@@ -41,7 +41,7 @@ impl Del {
     pub async fn run(self, context: Context) -> Result<()> {
         let delete = self.delete().await?;
         let result = context.client.delete_with(delete).await?;
-        context.print(&Answer::Delete(&result))
+        context.print(&Response::Delete(&result))
     }
 
     /// Builds the request. Waits for a moment if a range is given without `--range`, so that the

@@ -7,7 +7,7 @@ use keystead_client::DowngradeStep;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, warn_about_extra_args};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Prepares a cluster for members of the previous minor version of etcd
 #[derive(Subcommand)]
@@ -46,7 +46,7 @@ impl Downgrade {
             }
         };
         let cluster = &context.client.downgrade(step).await?;
-        context.print(&Answer::Downgrade { name, cluster })
+        context.print(&Response::Downgrade { name, cluster })
     }
 }
 

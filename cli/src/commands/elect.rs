@@ -9,7 +9,7 @@ use keystead_supervisor::StopSignals;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::terminal::notice;
 
 /// The TTL of the session, and so the longest time until a dead leader is replaced. As in etcdctl.
@@ -55,7 +55,7 @@ async fn campaign(context: &Context, name: &OsString, proposal: &OsString) -> Re
     };
     let own = Range::new(KeyRange::key(leadership.key().clone()));
     let own = context.client.range(own).await?;
-    context.print(&Answer::Range(&own))?;
+    context.print(&Response::Range(&own))?;
     let done = tokio::select! {
         () = signals.next() => Ok(()),
         loss = leadership.lost() => {
@@ -91,7 +91,7 @@ async fn observe(context: &Context, election: &Election) -> Result<()> {
                 kvs: vec![kv],
                 ..RangeResult::default()
             };
-            context.print(&Answer::Range(&leader))?;
+            context.print(&Response::Range(&leader))?;
         }
     }
 }

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::output::answer::{Answer, Health};
-use crate::past::Past;
+use crate::output::response::{Health, Response};
+use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::report;
 
 /// Checks each endpoint separately
@@ -35,7 +35,7 @@ enum Query {
     Hashkv {
         /// Last revision or time to include. 0 means the newest
         #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-        rev: Past,
+        rev: RevisionOrTime,
     },
 }
 
@@ -63,7 +63,7 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result<()> {
     let mut results = checks.join_all().await;
     results.sort_by_key(|(at, _)| *at);
     let results: Vec<Health> = results.into_iter().map(|(_, health)| health).collect();
-    context.print(&Answer::Health(&results))?;
+    context.print(&Response::Health(&results))?;
     if results.iter().any(|health| health.error.is_some()) {
         return Err(CommandError::new(Exit::Error, "unhealthy cluster"));
     }
@@ -114,7 +114,7 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result<()> {
             }
         }
     }
-    context.print(&Answer::Statuses(&results))?;
+    context.print(&Response::Statuses(&results))?;
     if failed {
         Err(CommandError::already_reported())
     } else {
@@ -137,6 +137,6 @@ async fn hash(context: &Context, endpoints: Vec<String>, revision: i64) -> Resul
             }
         }
     }
-    context.print(&Answer::Hashes(&results))?;
+    context.print(&Response::Hashes(&results))?;
     failed.map_or(Ok(()), |error| Err(error.into()))
 }

@@ -9,7 +9,7 @@ use keystead_history::export;
 use crate::command_error::Result;
 use crate::commands::get::serializable;
 use crate::context::{Context, bytes};
-use crate::past::Past;
+use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::{Output, report};
 
 /// Prints the keys under a prefix as JSON that can be edited and imported. Keys with leases are omitted
@@ -20,7 +20,7 @@ pub struct Export {
     prefix: OsString,
     /// Revision or time to read at. 0 means the newest
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    rev: Past,
+    rev: RevisionOrTime,
     /// Consistency: l (linearizable) or s (serializable, from the endpoint's own data)
     #[arg(long, value_name = "l|s", default_value = "l")]
     consistency: String,

@@ -8,8 +8,8 @@ use keystead_client::{Client, KeyRange, Order, Range, RangeResult, Scan, Sort, S
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes, warn_about_extra_args};
 use crate::output::Format;
-use crate::output::answer::Answer;
-use crate::past::Past;
+use crate::output::response::Response;
+use crate::revision_or_time::RevisionOrTime;
 
 /// Reads a key or a range of keys
 #[derive(Args)]
@@ -43,7 +43,7 @@ pub struct Get {
     from_key: bool,
     /// Revision or time to read at. 0 means the newest
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    rev: Past,
+    rev: RevisionOrTime,
     /// Print keys without values
     #[arg(long)]
     pub keys_only: bool,
@@ -58,16 +58,16 @@ pub struct Get {
     stream: bool,
     /// Only keys created at or after this revision or time
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    min_create_rev: Past,
+    min_create_rev: RevisionOrTime,
     /// Only keys created at or before this revision or time
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    max_create_rev: Past,
+    max_create_rev: RevisionOrTime,
     /// Only keys last modified at or after this revision or time
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    min_mod_rev: Past,
+    min_mod_rev: RevisionOrTime,
     /// Only keys last modified at or before this revision or time
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    max_mod_rev: Past,
+    max_mod_rev: RevisionOrTime,
 }
 
 impl Get {
@@ -103,21 +103,21 @@ impl Get {
                 result.kvs.len()
             );
         }
-        context.print(&Answer::Range(&result))
+        context.print(&Response::Range(&result))
     }
 
     /// Replaces times by their revisions.
     async fn look_up_times(&mut self, client: &Client) -> Result<()> {
         let serializable = self.consistency == "s";
-        for past in [
+        for bound in [
             &mut self.rev,
             &mut self.max_create_rev,
             &mut self.max_mod_rev,
         ] {
-            *past = Past::Revision(past.last(client, serializable).await?);
+            *bound = RevisionOrTime::Revision(bound.last(client, serializable).await?);
         }
-        for past in [&mut self.min_create_rev, &mut self.min_mod_rev] {
-            *past = Past::Revision(past.first(client, serializable).await?);
+        for bound in [&mut self.min_create_rev, &mut self.min_mod_rev] {
+            *bound = RevisionOrTime::Revision(bound.first(client, serializable).await?);
         }
         Ok(())
     }
@@ -220,7 +220,7 @@ async fn stream(context: &Context, range: Range, result: &mut RangeResult) -> Re
         left -= kvs.len();
         result.kvs.append(&mut kvs);
         if context.printer.format == Format::Simple {
-            context.print(&Answer::Range(result))?;
+            context.print(&Response::Range(result))?;
             result.kvs.clear();
         }
     }

@@ -8,7 +8,7 @@ use keystead_server::offline;
 
 use crate::command_error::Result;
 use crate::output::Printer;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::progress_bar::with_bar;
 
 /// Shows the hash of the keys and their history in a snapshot file, or of a stopped member
@@ -27,6 +27,6 @@ impl Hashkv {
     pub async fn run(self, printer: Printer) -> Result<()> {
         let Hashkv { path, rev } = self;
         let hash = with_bar(move |progress| offline::hash_kv(&path, rev, progress)).await?;
-        printer.print(&Answer::FileHash(&hash))
+        printer.print(&Response::FileHash(&hash))
     }
 }

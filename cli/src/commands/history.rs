@@ -9,8 +9,8 @@ use keystead_history::{Authors, Error, Listing, Query, enable, list, revision_at
 use crate::command_error::{CommandError, Result};
 use crate::commands::get::{key_range, serializable};
 use crate::context::Context;
-use crate::output::answer::Answer;
-use crate::past::Past;
+use crate::output::response::Response;
+use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::report;
 
 /// Lists the changes of a key or a prefix with their times and authors, newest first
@@ -25,10 +25,10 @@ pub struct History {
     prefix: bool,
     /// The oldest revision or time to list
     #[arg(long, value_name = "REVISION|TIME")]
-    since: Option<Past>,
+    since: Option<RevisionOrTime>,
     /// The newest revision or time to list
     #[arg(long, value_name = "REVISION|TIME")]
-    until: Option<Past>,
+    until: Option<RevisionOrTime>,
     /// Maximum number of changes. 0 means no limit
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: usize,
@@ -71,16 +71,16 @@ impl History {
             serializable,
         };
         let listing = list(client, &query).await?;
-        context.print(&Answer::History(&listing))?;
+        context.print(&Response::History(&listing))?;
         explain(&listing, self.prefix);
         Ok(())
     }
 }
 
 /// If the history begins after the time, all of it is listed that is not certainly older.
-async fn first_listed(client: &Client, since: Past, serializable: bool) -> Result<i64> {
+async fn first_listed(client: &Client, since: RevisionOrTime, serializable: bool) -> Result<i64> {
     match since {
-        Past::Time(time)
+        RevisionOrTime::Time(time)
             if matches!(
                 revision_at(client, time, serializable).await,
                 Err(Error::TooEarly(_))

@@ -42,7 +42,7 @@ impl Import {
             prune: self.prune,
         };
         let plan = import.plan(&context.client, file).await?;
-        self.options.carry_out(&context, plan).await.map(drop)
+        self.options.apply(&context, plan).await.map(drop)
     }
 
     fn read(&self) -> Result<File, String> {

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, lease_id};
 use crate::output::Format;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// The pause after a failed renewal.
 const RETRY: Duration = Duration::from_millis(500);
@@ -68,7 +68,7 @@ impl Lease {
                     CommandError::from(error)
                         .map_message(|why| format!("failed to revoke lease ({why})"))
                 })?;
-                context.print(&Answer::Revoked {
+                context.print(&Response::Revoked {
                     lease,
                     header: &header,
                 })
@@ -80,14 +80,14 @@ impl Lease {
                     true => context.client.time_to_live_with_keys(lease).await,
                     false => context.client.time_to_live(lease).await,
                 };
-                context.print(&Answer::TimeToLive {
+                context.print(&Response::TimeToLive {
                     lease: &asked.map_err(connection_error)?,
                     keys,
                 })
             }
             Lease::List => {
                 let leases = context.client.leases_with_header().await;
-                context.print(&Answer::Leases(&leases.map_err(connection_error)?))
+                context.print(&Response::Leases(&leases.map_err(connection_error)?))
             }
             Lease::KeepAlive { args, once } => {
                 let usage = "lease keep-alive command needs lease ID as argument";
@@ -119,19 +119,19 @@ async fn grant(context: &Context, args: &[String]) -> Result<()> {
     let granted = granted.map_err(|error| {
         CommandError::from(error).map_message(|why| format!("failed to grant lease ({why})"))
     })?;
-    context.print(&Answer::Granted(&granted))
+    context.print(&Response::Granted(&granted))
 }
 
 /// Renews a lease once and prints the result.
 async fn renew(context: &Context, client: &Client, lease: i64) -> Result<Duration, Renewal> {
     let renewed = client.keep_alive_with_header(lease).await;
     let renewed = renewed.map_err(Renewal::Refused)?;
-    let answer = Answer::KeptAlive {
+    let response = Response::KeptAlive {
         lease,
         ttl: renewed.ttl,
         header: &renewed.header,
     };
-    context.print(&answer).map_err(Renewal::NotPrinted)?;
+    context.print(&response).map_err(Renewal::NotPrinted)?;
     Ok(renewed.ttl)
 }
 

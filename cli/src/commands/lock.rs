@@ -14,8 +14,8 @@ use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
-use crate::output::answer::Answer;
 use crate::output::coordination::text;
+use crate::output::response::Response;
 use crate::terminal::notice;
 
 /// By default a program may take this part of the TTL to stop. That leaves the client the time to replace a silent member,
@@ -61,7 +61,7 @@ impl Lock {
         if self.list {
             let prefix = self.args.first().map(|prefix| bytes(prefix));
             let locks = context.client.locks(prefix.unwrap_or_default()).await?;
-            return context.print(&Answer::Locks(&locks));
+            return context.print(&Response::Locks(&locks));
         }
         if self.release {
             let [name] = &self.args[..] else {
@@ -195,7 +195,7 @@ async fn hold(context: &Context, guard: &LockGuard, signals: &mut StopSignals) -
     if own.kvs.is_empty() {
         return Err(CommandError::new(Exit::Error, "lock lost on init"));
     }
-    context.print(&Answer::Range(&own))?;
+    context.print(&Response::Range(&own))?;
     tokio::select! {
         () = signals.next() => Ok(()),
         loss = guard.lost() => {
@@ -217,8 +217,8 @@ async fn run(
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(guard.key()))
         .env("ETCD_LOCK_REV", guard.fencing_token().to_string())
         .stdin(Stdio::null());
-    let ran = run_while_held(command, &**guard, timing, signals, notice).await?;
-    let status = ran.status.map_err(|loss| {
+    let result = run_while_held(command, &**guard, timing, signals, notice).await?;
+    let status = result.status.map_err(|loss| {
         let message = format!("the lock was lost, so the command was stopped: {loss}");
         CommandError::new(Exit::Error, message)
     })?;

@@ -7,7 +7,7 @@ use keystead_client::MaintenanceTarget;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, bytes};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Takes instances of services out of rotation, and puts them back
 #[derive(Subcommand)]
@@ -71,7 +71,7 @@ impl Maintenance {
                 let prefix = prefix.as_deref().map(bytes).unwrap_or_default();
                 let marks = context.client.maintenance_marks(prefix.clone()).await;
                 let marks = marks.map_err(|it| CommandError::of_listing(it, &prefix))?;
-                context.print(&Answer::Marks(&marks))
+                context.print(&Response::Marks(&marks))
             }
         }
     }

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{self, Context, bytes};
 use crate::output::Printer;
-use crate::past::Past;
+use crate::revision_or_time::RevisionOrTime;
 
 /// How often to print the number of copied changes.
 const REPORT: Duration = Duration::from_secs(30);
@@ -37,7 +37,7 @@ pub struct MakeMirror {
     prefix: OsString,
     /// Copy only changes from this revision or time on, not the existing keys
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    rev: Past,
+    rev: RevisionOrTime,
     /// Maximum number of changes in one transaction at the destination
     #[arg(long, value_name = "N", default_value_t = 128)]
     max_txn_ops: usize,

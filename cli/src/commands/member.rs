@@ -6,7 +6,7 @@ use crate::command_error::{CommandError, Result};
 use crate::commands::get::serializable;
 use crate::context::Context;
 use crate::member_name::member_id;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Lists and changes the members of the cluster
 #[derive(Subcommand)]
@@ -84,7 +84,7 @@ impl MemberCommand {
                     true => client.members_of_one().await?,
                     false => client.members().await?,
                 };
-                return context.print(&Answer::Members(&members));
+                return context.print(&Response::Members(&members));
             }
             MemberCommand::Remove { args } => {
                 let id = only(&context, &args).await?;
@@ -100,7 +100,7 @@ impl MemberCommand {
                 (id, "promoted in", client.promote_member(id).await?)
             }
         };
-        context.print(&Answer::MemberChanged {
+        context.print(&Response::MemberChanged {
             id,
             done,
             members: &members,
@@ -125,7 +125,7 @@ async fn add(context: &Context, args: &[String], peer_urls: &str, learner: bool)
         }
     };
     let added = context.client.add_member(urls(peer_urls)?, learner).await?;
-    context.print(&Answer::MemberAdded {
+    context.print(&Response::MemberAdded {
         added: &added,
         name,
         peer_urls,

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::command_error::{CommandError, Result};
 use crate::context::Context;
 use crate::member_name::member_id;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Transfers the leadership to another member. The endpoints must include the leader
 #[derive(Args)]
@@ -32,7 +32,7 @@ impl MoveLeader {
             let from = status.leader;
             if status.header.member_id == from {
                 let header = client.move_leader(to).await?;
-                return context.print(&Answer::LeaderMoved {
+                return context.print(&Response::LeaderMoved {
                     from,
                     to,
                     header: &header,

@@ -19,11 +19,11 @@ use tokio::time::sleep;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
-use crate::moment;
 use crate::output::Format;
-use crate::output::answer::Answer;
 use crate::output::coordination::job_line;
+use crate::output::response::Response;
 use crate::terminal::{notice, report};
+use crate::timestamp;
 
 /// When another run may begin, the program gets a fifth of the TTL to stop, and at most this. Then it is killed.
 const MAX_GRACE: Duration = Duration::from_secs(5);
@@ -85,7 +85,7 @@ impl Once {
         if self.list {
             let prefix = self.job.as_deref().map(bytes);
             let jobs = context.client.jobs(prefix.unwrap_or_default()).await?;
-            return context.print(&Answer::Jobs(&jobs));
+            return context.print(&Response::Jobs(&jobs));
         }
         let (Some(name), [], [program, arguments @ ..]) =
             (&self.job, &self.stray[..], &self.program[..])
@@ -120,22 +120,22 @@ impl Once {
             }
         };
         let Some(run) = run else {
-            say_why(&client, name).await;
+            explain_skipped_run(&client, name).await;
             return Ok(());
         };
         let mut command = Command::new(program);
         command.args(arguments);
         let executed = execute(command, &run, Duration::from_secs(self.ttl), &mut signals).await;
-        let ending = executed.unwrap_or_else(Ending::not_started);
-        if let Err(error) = run.finish(i32::from(ending.code), ending.output).await {
+        let outcome = executed.unwrap_or_else(RunOutcome::not_started);
+        if let Err(error) = run.finish(i32::from(outcome.code), outcome.output).await {
             report(&format!(
                 "Warning: the result was not recorded: {}",
                 error.message
             ));
         }
-        match ending.code {
+        match outcome.code {
             0 => Ok(()),
-            code => Err(CommandError::new(Exit::Program(code), ending.message)),
+            code => Err(CommandError::new(Exit::Program(code), outcome.message)),
         }
     }
 
@@ -169,7 +169,7 @@ impl Once {
 }
 
 fn scheduled(text: &str) -> Result<SystemTime, &'static str> {
-    moment::parse_universal(text).map(Into::into).ok_or(
+    timestamp::parse_universal(text).map(Into::into).ok_or(
         "all hosts must specify the same tick, so include its date and its time zone, as in 2026-01-05T02:00:00Z",
     )
 }
@@ -194,7 +194,7 @@ async fn explain_outage(client: &Client, name: &OsStr) -> Infallible {
 }
 
 /// Tells people at a terminal about the run because of which there is nothing to do.
-async fn say_why(client: &Client, name: &OsStr) {
+async fn explain_skipped_run(client: &Client, name: &OsStr) {
     if io::stderr().is_terminal() {
         // The user may be allowed to read only the one key.
         let jobs = client.jobs(bytes(name)).await.unwrap_or_default();
@@ -205,7 +205,7 @@ async fn say_why(client: &Client, name: &OsStr) {
 }
 
 /// How a program ended.
-struct Ending {
+struct RunOutcome {
     code: u8,
     /// The end of its output.
     output: Vec<u8>,
@@ -213,9 +213,9 @@ struct Ending {
     message: String,
 }
 
-impl Ending {
-    fn not_started(error: CommandError) -> Ending {
-        Ending {
+impl RunOutcome {
+    fn not_started(error: CommandError) -> RunOutcome {
+        RunOutcome {
             code: CANNOT_START,
             output: error.message().as_bytes().to_vec(),
             message: error.message().to_owned(),
@@ -230,32 +230,32 @@ async fn execute(
     run: &JobRun,
     ttl: Duration,
     signals: &mut StopSignals,
-) -> Result<Ending> {
+) -> Result<RunOutcome> {
     let output = ProgramOutput::of(&mut command)?;
     let timing = StopTiming::new(ttl, MAX_GRACE.min(ttl / 5));
-    let ran = run_while_held(command, run, timing, signals, notice).await?;
-    let (output, failure) = output.finish(signals, ran.was_asked_to_stop).await;
-    let mut ending = Ending {
-        code: ran.status.map_or(Exit::Error.code(), shell_code),
+    let result = run_while_held(command, run, timing, signals, notice).await?;
+    let (output, failure) = output.finish(signals, result.was_asked_to_stop).await;
+    let mut outcome = RunOutcome {
+        code: result.status.map_or(Exit::Error.code(), shell_code),
         output,
         message: String::new(),
     };
-    if let Err(loss) = ran.status {
-        ending.message = format!("the job was lost, so the command was stopped: {loss}");
-        ending
+    if let Err(loss) = result.status {
+        outcome.message = format!("the job was lost, so the command was stopped: {loss}");
+        outcome
             .output
-            .extend(format!("\n{}", ending.message).bytes());
+            .extend(format!("\n{}", outcome.message).bytes());
     }
     if let Some(failure) = failure {
         let message = format!("part of the command's output was lost: {failure}");
-        ending.output.extend(format!("\n{message}").bytes());
-        if ending.code == 0 {
-            ending.code = Exit::Io.code();
+        outcome.output.extend(format!("\n{message}").bytes());
+        if outcome.code == 0 {
+            outcome.code = Exit::Io.code();
         }
         // The reader that did not keep up may also be that of the error output.
         if failure.kind() != io::ErrorKind::Interrupted {
-            ending.message = message;
+            outcome.message = message;
         }
     }
-    Ok(ending)
+    Ok(outcome)
 }

@@ -6,7 +6,7 @@ use keystead_history::{Plan, Report};
 use crate::command_error::Result;
 use crate::context::Context;
 use crate::output::Format;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// The options that `import` and `undo` share.
 #[derive(Args)]
@@ -24,7 +24,7 @@ pub struct PlanOptions {
 
 impl PlanOptions {
     /// Applies or previews a plan, and prints its report. A format that cannot show it is refused before any write.
-    pub async fn carry_out(&self, context: &Context, plan: Plan) -> Result<Report> {
+    pub async fn apply(&self, context: &Context, plan: Plan) -> Result<Report> {
         if !matches!(context.printer.format, Format::Simple | Format::Json) {
             return Err(context.printer.unsupported());
         }
@@ -32,7 +32,7 @@ impl PlanOptions {
             true => plan.preview(),
             false => plan.apply(&context.client, self.split).await?,
         };
-        context.print(&Answer::Written {
+        context.print(&Response::Written {
             report: &report,
             dry_run: self.dry_run,
         })?;

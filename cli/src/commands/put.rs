@@ -9,7 +9,7 @@ use keystead_client::{self as client};
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, bytes, lease_id, warn_about_extra_args};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 const USAGE: &str = "put command needs 1 argument and input from stdin or 2 arguments";
 
@@ -41,7 +41,7 @@ impl Put {
     pub async fn run(self, context: Context) -> Result<()> {
         let put = self.put(read_value)?;
         let result = context.client.put_with(put).await?;
-        context.print(&Answer::Put(&result))
+        context.print(&Response::Put(&result))
     }
 
     /// Builds the request. `missing` provides the value if the arguments have none.

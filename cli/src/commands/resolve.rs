@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::Format;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::terminal::notice;
 
 /// How often a watch looks at what its resolver does not report: the connection, and the failing endpoints.
@@ -54,14 +54,14 @@ impl ResolveCommand {
         }
         if self.all {
             let service = self.read(&context).await?;
-            context.print(&Answer::Service(&service))?;
+            context.print(&Response::Service(&service))?;
             return match service.healthy.is_empty() {
                 true => Err(CommandError::new(Exit::NoEndpoint, self.why_empty(None))),
                 false => Ok(()),
             };
         }
         let endpoints = self.resolver(&context).await?.endpoints()?;
-        context.print(&Answer::Endpoints(&endpoints))?;
+        context.print(&Response::Endpoints(&endpoints))?;
         if !endpoints.is_empty() {
             return Ok(());
         }
@@ -133,11 +133,11 @@ impl ResolveCommand {
                 if let Some(service) = self.read_if_reachable(context, &resolver).await?
                     && printed_service.as_ref() != Some(&service)
                 {
-                    print_list(context, &Answer::Service(&service))?;
+                    print_list(context, &Response::Service(&service))?;
                     printed_service = Some(service);
                 }
             } else if printed_endpoints.as_ref() != Some(&endpoints) {
-                print_list(context, &Answer::Endpoints(&endpoints))?;
+                print_list(context, &Response::Endpoints(&endpoints))?;
                 printed_endpoints = Some(endpoints.clone());
             }
             if let Ok(changed) = timeout(POLL_INTERVAL, resolver.changed(&endpoints)).await {
@@ -178,7 +178,7 @@ impl ResolveCommand {
 }
 
 /// Prints one list of a watch. Lines need a mark at their end, or a list that has become empty would not show.
-fn print_list(context: &Context, list: &Answer) -> Result<()> {
+fn print_list(context: &Context, list: &Response) -> Result<()> {
     context.print(list)?;
     match context.printer.format {
         Format::Simple => context.printer.line(""),

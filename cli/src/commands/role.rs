@@ -7,7 +7,7 @@ use keystead_client::{Access, KeyRange, Permission};
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, bytes};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Manages roles and their permissions
 #[derive(Subcommand)]
@@ -79,7 +79,7 @@ impl Role {
                 let usage = "role get command requires role name as its argument";
                 let name = only(&args, usage)?;
                 let role = &client.role(name).await?;
-                return context.print(&Answer::Role { name, role });
+                return context.print(&Response::Role { name, role });
             }
             Role::List { args } => {
                 let [] = &args[..] else {
@@ -87,7 +87,7 @@ impl Role {
                         "role list command requires no arguments",
                     ));
                 };
-                return context.print(&Answer::Roles(&client.roles().await?));
+                return context.print(&Response::Roles(&client.roles().await?));
             }
             Role::Add { args } => {
                 let usage = "role add command requires role name as its argument";
@@ -136,7 +136,7 @@ impl Role {
                 )
             }
         };
-        context.print(&Answer::Done {
+        context.print(&Response::Done {
             message: &message,
             header: &header,
         })

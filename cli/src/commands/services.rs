@@ -6,7 +6,7 @@ use clap::Args;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, bytes};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Lists the services, and counts their endpoints that are healthy, failing or in maintenance
 #[derive(Args)]
@@ -24,6 +24,6 @@ impl Services {
         let prefix = self.prefix.as_deref().map(bytes).unwrap_or_default();
         let services = context.client.services(prefix.clone()).await;
         let services = services.map_err(|it| CommandError::of_listing(it, &prefix))?;
-        context.print(&Answer::Services(&services))
+        context.print(&Response::Services(&services))
     }
 }

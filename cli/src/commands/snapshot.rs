@@ -14,10 +14,10 @@ use keystead_server::{BootstrapError, Config, offline, snapshot};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::etcdutl_texts::{digest_fault, log_restore};
+use crate::etcdutl_texts::{digest_error, log_restore};
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::progress_bar::{bytes_bar, with_bar};
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
@@ -136,9 +136,9 @@ async fn save(args: &[String], context: Context) -> Result<()> {
         // A linearizable read leaves the client connected to a member that is current.
         context.client.members().await?;
     } else if context.endpoints.len() != 1 {
-        let given = context.endpoints.join(" ");
+        let non_empty = context.endpoints.join(" ");
         let message =
-            format!("snapshot must be requested to one selected node, not multiple [{given}]");
+            format!("snapshot must be requested to one selected node, not multiple [{non_empty}]");
         return Err(CommandError::new(Exit::Interrupted, message));
     }
     let bar = bytes_bar();
@@ -179,7 +179,7 @@ impl Status {
         };
         let path = snapshot_file(path)?;
         let status = with_bar(move |progress| snapshot::status(&path, progress)).await?;
-        printer.print(&Answer::FileStatus(&status))
+        printer.print(&Response::FileStatus(&status))
     }
 }
 
@@ -233,8 +233,8 @@ fn restore_as_etcdutl(
 ) -> io::Result<Restored> {
     let restored = snapshot::restore(config, what, progress).map_err(|error| {
         let is_checked = matches!(error, RestoreError::File(_)) && !what.skip_hash_check;
-        match is_checked.then(|| digest_fault(&what.file)).flatten() {
-            Some(fault) => io::Error::other(format!("{fault}: {error}")),
+        match is_checked.then(|| digest_error(&what.file)).flatten() {
+            Some(cause) => io::Error::other(format!("{cause}: {error}")),
             None => io::Error::other(error),
         }
     })?;
@@ -332,14 +332,14 @@ impl NewMember {
             _ => "etcd",
         };
         // As in etcdutl, an empty value counts as none.
-        let given =
+        let non_empty =
             |dir: &Option<OsString>| dir.clone().filter(|dir| !dir.is_empty()).map(PathBuf::from);
         let data_dir =
-            given(&self.data_dir).unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
+            non_empty(&self.data_dir).unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
         Ok(Config {
             name: self.name.clone(),
             data_dir,
-            wal_dir: given(&self.wal_dir),
+            wal_dir: non_empty(&self.wal_dir),
             initial_cluster: self.initial_cluster.clone(),
             cluster_token: self.initial_cluster_token.clone(),
             advertise_peer_urls: urls.iter().map(ToString::to_string).collect(),

@@ -14,7 +14,7 @@ use prost::Message;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::terminal::report;
 
 const STATUS: &str = "/keystead.replication.Replication/Status";
@@ -84,7 +84,7 @@ impl Standby {
                     ..context.client.call_options()
                 });
                 let status = status(&client).await?;
-                context.print(&Answer::Standby(&status))?;
+                context.print(&Response::Standby(&status))?;
                 match status.problem.is_empty() {
                     true => Ok(()),
                     false => Err(CommandError::already_reported()),
@@ -104,11 +104,11 @@ impl Standby {
                 let promoted: PromoteResponse =
                     change(&context.client.with_deadline(limit), PROMOTE, request).await?;
                 warn(&promoted.warnings);
-                context.print(&Answer::Promoted(&promoted))
+                context.print(&Response::Promoted(&promoted))
             }
             Standby::Demote => {
                 let demoted = change(&context.client, DEMOTE, DemoteRequest {}).await?;
-                context.print(&Answer::Demoted(&demoted))
+                context.print(&Response::Demoted(&demoted))
             }
             Standby::Abort => {
                 status(&context.client).await?;
@@ -116,11 +116,11 @@ impl Standby {
                 let client = context.client.with_deadline(limit);
                 let aborted: AbortResponse = change(&client, ABORT, AbortRequest {}).await?;
                 warn(&aborted.warnings);
-                context.print(&Answer::Aborted(&aborted))
+                context.print(&Response::Aborted(&aborted))
             }
             Standby::Resume => {
                 let resumed = change(&context.client, RESUME, ResumeRequest {}).await?;
-                context.print(&Answer::Resumed(&resumed))
+                context.print(&Response::Resumed(&resumed))
             }
         }
     }
@@ -146,10 +146,10 @@ async fn change<A: Message + Default>(
     decode(Relay::new(client, None).write(method, &request).await)
 }
 
-fn decode<A: Message + Default>(answer: Result<Bytes, Error>) -> Result<A> {
+fn decode<A: Message + Default>(response: Result<Bytes, Error>) -> Result<A> {
     let failed = |message: String| CommandError::new(Exit::Error, message);
-    match answer {
-        Ok(answer) => A::decode(answer).map_err(|error| failed(error.to_string())),
+    match response {
+        Ok(response) => A::decode(response).map_err(|error| failed(error.to_string())),
         Err(error) if error.kind == Kind::Unimplemented => Err(failed(format!(
             "{} is etcd or an older Keystead: --endpoints must specify a cluster that can be a standby",
             error.endpoint

@@ -5,7 +5,7 @@ use keystead_status::Report;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::Context;
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 
 /// Reports whether the cluster is healthy, and how to fix any problems
 #[derive(Args)]
@@ -18,7 +18,7 @@ pub struct StatusCommand {}
 impl StatusCommand {
     pub async fn run(self, context: Context) -> Result<()> {
         let report = Report::of(&context.options).await?;
-        context.print(&Answer::Verdict(&report))?;
+        context.print(&Response::ClusterStatus(&report))?;
         match report.is_healthy() {
             true => Ok(()),
             false => Err(CommandError::already_reported()),

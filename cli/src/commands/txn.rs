@@ -15,7 +15,7 @@ use crate::commands::get::Get;
 use crate::commands::put::{Put, no_value};
 use crate::context::{Context, lease_id};
 use crate::go_format::{split_words, trim_line, unquote};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::pflag::with_pflag_rules;
 
 /// Runs a transaction from the standard input
@@ -51,7 +51,7 @@ impl Txn {
         }
         let txn = self.read(&context, &mut stdin().lock()).await?;
         let result = context.client.txn(txn).await?;
-        context.print(&Answer::Txn(&result))
+        context.print(&Response::Txn(&result))
     }
 
     async fn read(&self, context: &Context, input: &mut impl BufRead) -> Result<client::Txn> {

@@ -9,7 +9,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::terminal::report;
 
-/// The default time limit of the page's calls. Counting a million keys can take etcd longer than a command may.
+/// The default time limit of the web UI's calls. Counting a million keys can take etcd longer than a command may.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves the web UI locally, using these endpoints and credentials

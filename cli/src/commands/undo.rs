@@ -12,7 +12,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::backup::with_scratch;
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
-use crate::past::Past;
+use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::report;
 
 /// Reverts the changes of a revision, or restores a prefix to an earlier state
@@ -25,7 +25,7 @@ Example: keystead undo --prefix config/ '10m ago' --dry-run")]
 pub struct Undo {
     /// The revision to revert. With --prefix, the revision or time to restore
     #[arg(value_name = "REVISION|TIME")]
-    when: Past,
+    when: RevisionOrTime,
     /// Restore all keys with this prefix to their state at that point. Without --force, only deleted keys are restored
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<OsString>,
@@ -80,9 +80,11 @@ impl Undo {
             force: self.force,
         };
         let when = match self.when {
-            Past::Revision(..=0) => return Err(CommandError::arguments("revisions begin with 1")),
-            Past::Revision(revision) => When::Revision(revision),
-            Past::Time(time) => When::Time(time),
+            RevisionOrTime::Revision(..=0) => {
+                return Err(CommandError::arguments("revisions begin with 1"));
+            }
+            RevisionOrTime::Revision(revision) => When::Revision(revision),
+            RevisionOrTime::Time(time) => When::Time(time),
         };
         let planned = match when {
             when if self.prefix.is_some() => undo.back_to(when).await,
@@ -93,8 +95,8 @@ impl Undo {
                 return Err(CommandError::arguments(message));
             }
         };
-        let (plan, revision) = planned.map_err(|error| explained(error, prefix.is_some()))?;
-        let done = self.options.carry_out(context, plan).await?;
+        let (plan, revision) = planned.map_err(|error| with_advice(error, prefix.is_some()))?;
+        let done = self.options.apply(context, plan).await?;
         match (done.items.is_empty(), done.unchanged, &self.prefix) {
             (true, _, Some(_)) => report(&format!(
                 "The prefix is as it was after revision {revision}. `keystead undo {revision}` reverts that revision"
@@ -111,7 +113,7 @@ impl Undo {
     }
 }
 
-fn explained(error: Error, has_prefix: bool) -> CommandError {
+fn with_advice(error: Error, has_prefix: bool) -> CommandError {
     let advice = match &error {
         error if error.needs_backup() => "; --backup reads the state from a continuous backup",
         Error::Cluster(error) if error.kind == Kind::PermissionDenied && !has_prefix => {

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, ask_password};
-use crate::output::answer::Answer;
+use crate::output::response::Response;
 use crate::terminal::report;
 
 /// Manages users
@@ -103,7 +103,7 @@ impl User {
                         "user list command requires no arguments",
                     ));
                 };
-                return context.print(&Answer::Users(&client.users().await?));
+                return context.print(&Response::Users(&client.users().await?));
             }
             User::Add {
                 args,
@@ -169,7 +169,7 @@ impl User {
                 (header, format!("Role {role} is revoked from user {name}"))
             }
         };
-        context.print(&Answer::Done {
+        context.print(&Response::Done {
             message: &message,
             header: &header,
         })
@@ -180,13 +180,13 @@ async fn get(context: &Context, args: &[String], detail: bool) -> Result<()> {
     let name = only(args, "user get command requires user name as its argument")?;
     let user = context.client.user(name).await?;
     if !detail {
-        return context.print(&Answer::User { name, user: &user });
+        return context.print(&Response::User { name, user: &user });
     }
     context.printer.etcdctl_line(&format!("User: {name}"))?;
     for name in &user.roles {
         context.printer.etcdctl_line("")?;
         let role = &context.client.role(name).await?;
-        context.print(&Answer::Role { name, role })?;
+        context.print(&Response::Role { name, role })?;
     }
     Ok(())
 }

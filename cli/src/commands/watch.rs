@@ -23,9 +23,9 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::go_format::{quote, split_words, trim_line};
 use crate::output::Format;
-use crate::output::answer::{Answer, Changes};
-use crate::past::Past;
+use crate::output::response::{Changes, Response};
 use crate::pflag::with_pflag_rules;
+use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::report;
 
 const ARGUMENTS: &str = "bad number of arguments";
@@ -63,7 +63,7 @@ pub struct Watch {
     prefix: bool,
     /// First revision or time to print. 0 prints only new changes
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
-    rev: Past,
+    rev: RevisionOrTime,
     /// Also print the previous value of the key
     #[arg(long)]
     prev_kv: bool,
@@ -186,7 +186,7 @@ async fn follow(
                     events,
                     ..Changes::default()
                 };
-                context.print(&Answer::Watch(&changes))?;
+                context.print(&Response::Watch(&changes))?;
                 for event in changes.events.iter().filter(|_| !program.is_empty()) {
                     run(program, revision, event).await?;
                 }
@@ -221,7 +221,7 @@ fn print_progress(context: &Context, header: Header) -> Result<()> {
         header,
         ..Changes::default()
     };
-    context.print(&Answer::Watch(&changes))
+    context.print(&Response::Watch(&changes))
 }
 
 /// Ends a watch whose history is no longer available, as etcdctl does: the missing changes cannot
@@ -242,7 +242,7 @@ fn end_without_history(context: &Context, header: Header, cause: ResetCause) -> 
         cancelled: true,
         ..Changes::default()
     };
-    context.print(&Answer::Watch(&changes))
+    context.print(&Response::Watch(&changes))
 }
 
 fn print_canceled(error: &Error) {

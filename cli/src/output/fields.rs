@@ -5,61 +5,61 @@ use std::io::{self, Write};
 
 use keystead_client::{Access, Event, EventKind, Header, KeyValue, OpResult};
 
-use super::answer::Answer;
+use super::response::Response;
 use super::{Printer, Written, simple};
 use crate::go_format::quote;
 
 pub(super) fn write(
     out: &mut impl Write,
     printer: &Printer,
-    answer: &Answer,
+    response: &Response,
 ) -> io::Result<Written> {
     let hex = printer.hex;
-    match answer {
-        Answer::Put(put) => {
+    match response {
+        Response::Put(put) => {
             header(out, hex, &put.header)?;
             key_values(out, hex, "Prev", put.prev_kv.as_slice())?;
         }
-        Answer::Range(range) => {
+        Response::Range(range) => {
             header(out, hex, &range.header)?;
             key_values(out, hex, "", &range.kvs)?;
             writeln!(out, "\"More\" : {}", range.more)?;
             writeln!(out, "\"Count\" : {}", range.count)?;
         }
-        Answer::Delete(deleted) => {
+        Response::Delete(deleted) => {
             header(out, hex, &deleted.header)?;
             writeln!(out, "\"Deleted\" : {}", deleted.deleted)?;
             key_values(out, hex, "Prev", &deleted.prev_kvs)?;
         }
-        Answer::Txn(txn) => {
+        Response::Txn(txn) => {
             header(out, hex, &txn.header)?;
             writeln!(out, "\"Succeeded\" : {}", txn.succeeded)?;
             for result in &txn.results {
                 match result {
-                    OpResult::Range(range) => write(out, printer, &Answer::Range(range))?,
-                    OpResult::Put(put) => write(out, printer, &Answer::Put(put))?,
-                    OpResult::Delete(deleted) => write(out, printer, &Answer::Delete(deleted))?,
+                    OpResult::Range(range) => write(out, printer, &Response::Range(range))?,
+                    OpResult::Put(put) => write(out, printer, &Response::Put(put))?,
+                    OpResult::Delete(deleted) => write(out, printer, &Response::Delete(deleted))?,
                     // A transaction that was parsed from etcdctl's format has no nested ones.
-                    OpResult::Txn(within) => write(out, printer, &Answer::Txn(within))?,
+                    OpResult::Txn(within) => write(out, printer, &Response::Txn(within))?,
                 };
             }
         }
-        Answer::Watch(changes) => {
+        Response::Watch(changes) => {
             header(out, hex, &changes.header)?;
             changes
                 .events
                 .iter()
                 .try_for_each(|change| event(out, hex, change))?;
         }
-        Answer::Granted(granted) => {
+        Response::Granted(granted) => {
             header(out, hex, &granted.header)?;
             lease(out, hex, "ID", granted.lease)?;
             writeln!(out, "\"TTL\" : {}", granted.ttl.as_secs())?;
         }
-        Answer::Revoked { header: of, .. } | Answer::Done { header: of, .. } => {
+        Response::Revoked { header: of, .. } | Response::Done { header: of, .. } => {
             header(out, hex, of)?
         }
-        Answer::KeptAlive {
+        Response::KeptAlive {
             lease: id,
             ttl,
             header: of,
@@ -68,7 +68,7 @@ pub(super) fn write(
             lease(out, hex, "ID", *id)?;
             writeln!(out, "\"TTL\" : {}", ttl.as_secs())?;
         }
-        Answer::TimeToLive { lease: of, .. } => {
+        Response::TimeToLive { lease: of, .. } => {
             header(out, hex, &of.header)?;
             lease(out, hex, "ID", of.lease)?;
             let ttl = of.remaining.map_or(-1, |ttl| ttl.as_secs() as i64);
@@ -78,13 +78,13 @@ pub(super) fn write(
                 writeln!(out, "\"Key\" : {}", quote(key))?;
             }
         }
-        Answer::Leases(leases) => {
+        Response::Leases(leases) => {
             header(out, hex, &leases.header)?;
             for id in &leases.leases {
                 lease(out, hex, "ID", *id)?;
             }
         }
-        Answer::Members(members) => {
+        Response::Members(members) => {
             header(out, hex, &members.header)?;
             for member in &members.members {
                 id(out, hex, "ID", member.id)?;
@@ -98,7 +98,7 @@ pub(super) fn write(
                 writeln!(out, "\"IsLearner\" : {}\n", member.is_learner)?;
             }
         }
-        Answer::Health(endpoints) => {
+        Response::Health(endpoints) => {
             for endpoint in *endpoints {
                 text(out, "Endpoint", &endpoint.endpoint)?;
                 writeln!(out, "\"Health\" : {}", endpoint.error.is_none())?;
@@ -111,7 +111,7 @@ pub(super) fn write(
                 writeln!(out, "\"Error\" : {error}\n")?;
             }
         }
-        Answer::Statuses(statuses) => {
+        Response::Statuses(statuses) => {
             for (endpoint, status) in *statuses {
                 header(out, hex, &status.header)?;
                 text(out, "Version", &status.version)?;
@@ -130,7 +130,7 @@ pub(super) fn write(
                 writeln!(out, "\"DowngradeEnabled\" : {}\n", downgrade.enabled)?;
             }
         }
-        Answer::Hashes(hashes) => {
+        Response::Hashes(hashes) => {
             for (endpoint, hash) in *hashes {
                 header(out, hex, &hash.header)?;
                 text(out, "Endpoint", endpoint)?;
@@ -138,19 +138,19 @@ pub(super) fn write(
                 writeln!(out, "\"HashRevision\" : {}\n", hash.revision)?;
             }
         }
-        Answer::FileStatus(status) => {
+        Response::FileStatus(status) => {
             writeln!(out, "\"Hash\" : {}", status.hash)?;
             writeln!(out, "\"Revision\" : {}", status.revision)?;
             writeln!(out, "\"Keys\" : {}", status.keys)?;
             writeln!(out, "\"Size\" : {}", status.size_bytes)?;
             writeln!(out, "\"Version\" : {}", status.version)?;
         }
-        Answer::FileHash(hash) => {
+        Response::FileHash(hash) => {
             writeln!(out, "\"Hash\" : {}", hash.hash)?;
             writeln!(out, "\"Hash revision\" : {}", hash.hash_revision)?;
             writeln!(out, "\"Compact revision\" : {}", hash.compact_revision)?;
         }
-        Answer::Alarms { header: of, alarms } => {
+        Response::Alarms { header: of, alarms } => {
             if let Some(of) = of {
                 header(out, hex, of)?;
             }
@@ -159,7 +159,7 @@ pub(super) fn write(
                 writeln!(out, "\"AlarmType\" : {}\n", simple::alarm_name(alarm.kind))?;
             }
         }
-        Answer::Role { role, .. } => {
+        Response::Role { role, .. } => {
             header(out, hex, &role.header)?;
             for permission in &role.permissions {
                 let access = match permission.access {
@@ -172,7 +172,7 @@ pub(super) fn write(
                 writeln!(out, "\"RangeEnd\" : {}", quote(&permission.keys.end))?;
             }
         }
-        Answer::Roles(roles) => {
+        Response::Roles(roles) => {
             header(out, hex, &roles.header)?;
             let names = roles.roles.iter();
             let names: String = names
@@ -180,29 +180,29 @@ pub(super) fn write(
                 .collect();
             writeln!(out, "\"Roles\" :{names}")?;
         }
-        Answer::AuthStatus(_)
-        | Answer::User { .. }
-        | Answer::Users(_)
-        | Answer::MemberAdded { .. }
-        | Answer::MemberChanged { .. }
-        | Answer::LeaderMoved { .. }
-        | Answer::Downgrade { .. }
-        | Answer::Locks(_)
-        | Answer::Backup(_)
-        | Answer::Certificates(_)
-        | Answer::History(_)
-        | Answer::Written { .. }
-        | Answer::Jobs(_)
-        | Answer::Endpoints(_)
-        | Answer::Verdict(_)
-        | Answer::Standby(_)
-        | Answer::Promoted(_)
-        | Answer::Demoted(_)
-        | Answer::Aborted(_)
-        | Answer::Resumed(_)
-        | Answer::Marks(_)
-        | Answer::Service(_)
-        | Answer::Services(_) => {
+        Response::AuthStatus(_)
+        | Response::User { .. }
+        | Response::Users(_)
+        | Response::MemberAdded { .. }
+        | Response::MemberChanged { .. }
+        | Response::LeaderMoved { .. }
+        | Response::Downgrade { .. }
+        | Response::Locks(_)
+        | Response::Backup(_)
+        | Response::Certificates(_)
+        | Response::History(_)
+        | Response::Written { .. }
+        | Response::Jobs(_)
+        | Response::Endpoints(_)
+        | Response::ClusterStatus(_)
+        | Response::Standby(_)
+        | Response::Promoted(_)
+        | Response::Demoted(_)
+        | Response::Aborted(_)
+        | Response::Resumed(_)
+        | Response::Marks(_)
+        | Response::Service(_)
+        | Response::Services(_) => {
             return Ok(Written::Unsupported);
         }
     }

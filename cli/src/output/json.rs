@@ -12,34 +12,34 @@ use keystead_client::{
 };
 use serde::Serialize;
 
-use super::answer::{Answer, Changes, Health};
+use super::response::{Changes, Health, Response};
 use super::{Printer, Written, backup, coordination, history, registry, standby};
 
 pub(super) fn write(
     out: &mut impl Write,
     printer: &Printer,
-    answer: &Answer,
+    response: &Response,
 ) -> io::Result<Written> {
-    let text = match answer {
-        Answer::Put(result) => put(result),
-        Answer::Range(result) => range(result),
-        Answer::Delete(result) => deleted(result),
-        Answer::Txn(result) => txn(result),
-        Answer::Watch(changes) => watch(changes),
-        Answer::Granted(granted) => object(header_fields(&granted.header).into_iter().chain([
+    let text = match response {
+        Response::Put(result) => put(result),
+        Response::Range(result) => range(result),
+        Response::Delete(result) => deleted(result),
+        Response::Txn(result) => txn(result),
+        Response::Watch(changes) => watch(changes),
+        Response::Granted(granted) => object(header_fields(&granted.header).into_iter().chain([
             always("ID", granted.lease),
             always("TTL", granted.ttl.as_secs()),
             always("Error", ""),
         ])),
-        Answer::Revoked { header, .. }
-        | Answer::LeaderMoved { header, .. }
-        | Answer::Done { header, .. } => object([header_field(header)]),
-        Answer::KeptAlive { lease, ttl, header } => object(
+        Response::Revoked { header, .. }
+        | Response::LeaderMoved { header, .. }
+        | Response::Done { header, .. } => object([header_field(header)]),
+        Response::KeptAlive { lease, ttl, header } => object(
             header_fields(header)
                 .into_iter()
                 .chain([always("ID", lease), always("TTL", ttl.as_secs())]),
         ),
-        Answer::TimeToLive { lease, .. } => {
+        Response::TimeToLive { lease, .. } => {
             let keys: Vec<_> = lease.keys.iter().map(|key| base64(key)).collect();
             let ttl = lease.remaining.map_or(-1, |ttl| ttl.as_secs() as i64);
             object(header_fields(&lease.header).into_iter().chain([
@@ -49,7 +49,7 @@ pub(super) fn write(
                 always("keys", (!keys.is_empty()).then_some(keys)),
             ]))
         }
-        Answer::Leases(leases) => {
+        Response::Leases(leases) => {
             let ids = leases
                 .leases
                 .iter()
@@ -60,21 +60,21 @@ pub(super) fn write(
                     .chain([raw("leases", array(ids))]),
             )
         }
-        Answer::Members(listed) if printer.hex => members_in_hex(listed),
-        Answer::Members(listed)
-        | Answer::MemberChanged {
+        Response::Members(listed) if printer.hex => members_in_hex(listed),
+        Response::Members(listed)
+        | Response::MemberChanged {
             members: listed, ..
         } => object([header_field(&listed.header), members(&listed.members)]),
-        Answer::MemberAdded { added, .. } => object([
+        Response::MemberAdded { added, .. } => object([
             header_field(&added.header),
             raw("member", member(&added.member)),
             members(&added.members),
         ]),
-        Answer::Health(endpoints) => array_or_null(endpoints.iter().map(health)),
-        Answer::Statuses(statuses) => array_or_null(statuses.iter().map(|(endpoint, found)| {
+        Response::Health(endpoints) => array_or_null(endpoints.iter().map(health)),
+        Response::Statuses(statuses) => array_or_null(statuses.iter().map(|(endpoint, found)| {
             object([always("Endpoint", endpoint), raw("Status", status(found))])
         })),
-        Answer::Hashes(hashes) => array_or_null(hashes.iter().map(|(endpoint, hash)| {
+        Response::Hashes(hashes) => array_or_null(hashes.iter().map(|(endpoint, hash)| {
             let found = object([
                 header_field(&hash.header),
                 nonzero("hash", hash.hash),
@@ -83,63 +83,65 @@ pub(super) fn write(
             ]);
             object([always("Endpoint", endpoint), raw("HashKV", found)])
         })),
-        Answer::FileStatus(status) => object([
+        Response::FileStatus(status) => object([
             always("hash", status.hash),
             always("revision", status.revision),
             always("totalKey", status.keys),
             always("totalSize", status.size_bytes),
             always("version", &status.version),
         ]),
-        Answer::FileHash(hash) => object([
+        Response::FileHash(hash) => object([
             always("hash", hash.hash),
             always("hashRevision", hash.hash_revision),
             always("compactRevision", hash.compact_revision),
         ]),
-        Answer::Downgrade { cluster, .. } => object([
+        Response::Downgrade { cluster, .. } => object([
             header_field(&cluster.header),
             nonzero("version", cluster.version.as_str()),
         ]),
-        Answer::AuthStatus(status) => object([
+        Response::AuthStatus(status) => object([
             header_field(&status.header),
             nonzero("enabled", status.enabled),
             nonzero("authRevision", status.auth_revision),
         ]),
-        Answer::User { user, .. } => object([
+        Response::User { user, .. } => object([
             header_field(&user.header),
             nonzero("roles", user.roles.as_slice()),
         ]),
-        Answer::Users(users) => object([
+        Response::Users(users) => object([
             header_field(&users.header),
             nonzero("users", users.users.as_slice()),
         ]),
-        Answer::Role { role, .. } => object([
+        Response::Role { role, .. } => object([
             header_field(&role.header),
             nonempty("perm", role.permissions.iter().map(permission)),
         ]),
-        Answer::Roles(roles) => object([
+        Response::Roles(roles) => object([
             header_field(&roles.header),
             nonzero("roles", roles.roles.as_slice()),
         ]),
-        Answer::Alarms { header, alarms } => object([
+        Response::Alarms { header, alarms } => object([
             header.and_then(header_field),
             nonempty("alarms", alarms.iter().map(alarm)),
         ]),
-        Answer::Locks(locks) => coordination::locks_json(locks, printer.hex),
-        Answer::Backup(listing) => backup::json(listing),
-        Answer::Certificates(all) => super::certificates::json(all),
-        Answer::History(listing) => history::json(listing, printer.hex),
-        Answer::Written { report, dry_run } => history::written_json(report, *dry_run, printer.hex),
-        Answer::Jobs(jobs) => coordination::jobs_json(jobs, printer.hex),
-        Answer::Endpoints(endpoints) => registry::endpoints_json(endpoints),
-        Answer::Marks(marks) => registry::marks_json(marks, printer.hex),
-        Answer::Service(service) => registry::entries_json(service),
-        Answer::Services(services) => registry::services_json(services, printer.hex),
-        Answer::Verdict(report) => super::verdict::json(report),
-        Answer::Standby(status) => standby::status_json(status),
-        Answer::Promoted(promoted) => standby::promoted_json(promoted),
-        Answer::Demoted(demoted) => standby::demoted_json(demoted),
-        Answer::Aborted(aborted) => standby::aborted_json(aborted),
-        Answer::Resumed(resumed) => standby::resumed_json(resumed),
+        Response::Locks(locks) => coordination::locks_json(locks, printer.hex),
+        Response::Backup(listing) => backup::json(listing),
+        Response::Certificates(all) => super::certificates::json(all),
+        Response::History(listing) => history::json(listing, printer.hex),
+        Response::Written { report, dry_run } => {
+            history::written_json(report, *dry_run, printer.hex)
+        }
+        Response::Jobs(jobs) => coordination::jobs_json(jobs, printer.hex),
+        Response::Endpoints(endpoints) => registry::endpoints_json(endpoints),
+        Response::Marks(marks) => registry::marks_json(marks, printer.hex),
+        Response::Service(service) => registry::entries_json(service),
+        Response::Services(services) => registry::services_json(services, printer.hex),
+        Response::ClusterStatus(report) => super::status::json(report),
+        Response::Standby(status) => standby::status_json(status),
+        Response::Promoted(promoted) => standby::promoted_json(promoted),
+        Response::Demoted(demoted) => standby::demoted_json(demoted),
+        Response::Aborted(aborted) => standby::aborted_json(aborted),
+        Response::Resumed(resumed) => standby::resumed_json(resumed),
     };
     writeln!(out, "{}", as_go_escapes(&text))?;
     Ok(Written::Yes)

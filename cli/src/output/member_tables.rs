@@ -4,7 +4,7 @@ use keystead_client::{Hash, Members, Status};
 use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
 
-use super::answer::Health;
+use super::response::Health;
 use crate::go_format::size;
 
 /// Column names and rows. Each row has one cell per column.

@@ -1,10 +1,9 @@
-//! Prints the results of commands. There is one file per output format, and `answer.rs` defines the
+//! Prints the results of commands. There is one file per output format, and `response.rs` defines the
 //! results.
 //!
 //! In a pipe or a file, the output of etcdctl's commands is identical to etcdctl's. All other output has its control
 //! characters escaped. On a terminal, `simple` and `table` use colours and other tables.
 
-pub mod answer;
 mod backup;
 mod certificates;
 pub mod coordination;
@@ -15,11 +14,12 @@ mod maintenance;
 mod member_tables;
 mod protobuf;
 mod registry;
+pub mod response;
 mod simple;
 mod standby;
+mod status;
 mod table;
 pub mod top;
-mod verdict;
 
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
@@ -30,7 +30,7 @@ use serde_json::{Value, json};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::terminal::Output;
-use answer::Answer;
+use response::Response;
 
 /// The output formats of `--write-out`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,15 +95,15 @@ impl Printer {
     ///
     /// # Errors
     /// The format does not support this result, or the output could not be written.
-    pub fn print(&self, answer: &Answer) -> Result<()> {
-        let is_exact = answer.is_exact_in_pipes() || self.format == Format::Protobuf;
+    pub fn print(&self, response: &Response) -> Result<()> {
+        let is_exact = response.is_exact_in_pipes() || self.format == Format::Protobuf;
         let mut out = Output::new(self.terminal || !is_exact);
         let written = match self.format {
-            Format::Simple => simple::write(&mut out, self, answer)?,
-            Format::Json => json::write(&mut out, self, answer)?,
-            Format::Fields => fields::write(&mut out, self, answer)?,
-            Format::Table => table::write(&mut out, self, answer)?,
-            Format::Protobuf => protobuf::write(&mut out, answer)?,
+            Format::Simple => simple::write(&mut out, self, response)?,
+            Format::Json => json::write(&mut out, self, response)?,
+            Format::Fields => fields::write(&mut out, self, response)?,
+            Format::Table => table::write(&mut out, self, response)?,
+            Format::Protobuf => protobuf::write(&mut out, response)?,
         };
         out.flush()?;
         match written {

@@ -9,21 +9,21 @@ use keystead_client::{
 };
 use keystead_proto::etcdserverpb::{
     self as pb, DeleteRangeResponse, MemberAddResponse, MemberListResponse, PutResponse,
-    RangeResponse, ResponseHeader, ResponseOp, TxnResponse, WatchResponse, response_op::Response,
+    RangeResponse, ResponseHeader, ResponseOp, TxnResponse, WatchResponse, response_op,
 };
 use keystead_proto::mvccpb;
 use prost::Message;
 
 use super::Written;
-use super::answer::Answer;
+use super::response::Response;
 
-pub(super) fn write(out: &mut impl Write, answer: &Answer) -> io::Result<Written> {
-    let message = match answer {
-        Answer::Put(result) => put(result).encode_to_vec(),
-        Answer::Range(result) => range(result).encode_to_vec(),
-        Answer::Delete(result) => deleted(result).encode_to_vec(),
-        Answer::Txn(result) => txn(result).encode_to_vec(),
-        Answer::Watch(changes) => WatchResponse {
+pub(super) fn write(out: &mut impl Write, response: &Response) -> io::Result<Written> {
+    let message = match response {
+        Response::Put(result) => put(result).encode_to_vec(),
+        Response::Range(result) => range(result).encode_to_vec(),
+        Response::Delete(result) => deleted(result).encode_to_vec(),
+        Response::Txn(result) => txn(result).encode_to_vec(),
+        Response::Watch(changes) => WatchResponse {
             header: header(&changes.header),
             events: changes.events.iter().map(event).collect(),
             compact_revision: changes.compact_revision,
@@ -31,17 +31,17 @@ pub(super) fn write(out: &mut impl Write, answer: &Answer) -> io::Result<Written
             ..WatchResponse::default()
         }
         .encode_to_vec(),
-        Answer::Members(listed)
-        | Answer::MemberChanged {
+        Response::Members(listed)
+        | Response::MemberChanged {
             members: listed, ..
         } => members(listed).encode_to_vec(),
-        Answer::MemberAdded { added, .. } => MemberAddResponse {
+        Response::MemberAdded { added, .. } => MemberAddResponse {
             header: header(&added.header),
             member: Some(member(&added.member)),
             members: added.members.iter().map(member).collect(),
         }
         .encode_to_vec(),
-        Answer::Downgrade { cluster, .. } => pb::DowngradeResponse {
+        Response::Downgrade { cluster, .. } => pb::DowngradeResponse {
             header: header(&cluster.header),
             version: cluster.version.clone(),
         }
@@ -88,10 +88,10 @@ fn deleted(result: &DeleteResult) -> DeleteRangeResponse {
 fn txn(result: &TxnResult) -> TxnResponse {
     let responses = result.results.iter().map(|result| ResponseOp {
         response: Some(match result {
-            OpResult::Range(result) => Response::ResponseRange(range(result)),
-            OpResult::Put(result) => Response::ResponsePut(put(result)),
-            OpResult::Delete(result) => Response::ResponseDeleteRange(deleted(result)),
-            OpResult::Txn(result) => Response::ResponseTxn(txn(result)),
+            OpResult::Range(result) => response_op::Response::ResponseRange(range(result)),
+            OpResult::Put(result) => response_op::Response::ResponsePut(put(result)),
+            OpResult::Delete(result) => response_op::Response::ResponseDeleteRange(deleted(result)),
+            OpResult::Txn(result) => response_op::Response::ResponseTxn(txn(result)),
         }),
     });
     TxnResponse {

@@ -10,7 +10,7 @@ use keystead_client::{
     TimeToLive, TxnResult,
 };
 
-use super::answer::{Answer, Changes, Health};
+use super::response::{Changes, Health, Response};
 use super::{
     Printer, Written, backup, coordination, history, member_tables, registry, standby, table,
 };
@@ -21,108 +21,112 @@ const KEY: Style = AnsiColor::Cyan.on_default();
 const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();
 
-pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io::Result<Written> {
-    match answer {
-        Answer::Put(put) => {
+pub(super) fn write(
+    out: &mut Output,
+    printer: &Printer,
+    response: &Response,
+) -> io::Result<Written> {
+    match response {
+        Response::Put(put) => {
             status_line(out, printer, GOOD, "OK")?;
             key_values(out, printer, put.prev_kv.as_slice())?;
         }
-        Answer::Range(range) => key_values(out, printer, &range.kvs)?,
-        Answer::Delete(deleted) => {
+        Response::Range(range) => key_values(out, printer, &range.kvs)?,
+        Response::Delete(deleted) => {
             writeln!(out, "{}", deleted.deleted)?;
             key_values(out, printer, &deleted.prev_kvs)?;
         }
-        Answer::Txn(done) => txn(out, printer, done)?,
-        Answer::Watch(changes) => watch(out, printer, changes)?,
-        Answer::Granted(granted) => writeln!(
+        Response::Txn(done) => txn(out, printer, done)?,
+        Response::Watch(changes) => watch(out, printer, changes)?,
+        Response::Granted(granted) => writeln!(
             out,
             "lease {:016x} granted with TTL({}s)",
             granted.lease,
             granted.ttl.as_secs()
         )?,
-        Answer::Revoked { lease, .. } => writeln!(out, "lease {lease:016x} revoked")?,
-        Answer::KeptAlive { lease, ttl, .. } => writeln!(
+        Response::Revoked { lease, .. } => writeln!(out, "lease {lease:016x} revoked")?,
+        Response::KeptAlive { lease, ttl, .. } => writeln!(
             out,
             "lease {lease:016x} keepalived with TTL({})",
             ttl.as_secs()
         )?,
-        Answer::TimeToLive { lease, keys } => time_to_live(out, lease, *keys)?,
-        Answer::Leases(leases) => {
+        Response::TimeToLive { lease, keys } => time_to_live(out, lease, *keys)?,
+        Response::Leases(leases) => {
             writeln!(out, "found {} leases", leases.leases.len())?;
             for lease in &leases.leases {
                 writeln!(out, "{lease:016x}")?;
             }
         }
-        Answer::MemberAdded {
+        Response::MemberAdded {
             added,
             name,
             peer_urls,
         } => member_added(out, added, name, peer_urls)?,
-        Answer::MemberChanged { id, done, members } => writeln!(
+        Response::MemberChanged { id, done, members } => writeln!(
             out,
             "Member {id:16x} {done} cluster {:16x}",
             members.header.cluster_id
         )?,
-        Answer::Health(endpoints) => health(out, printer, endpoints)?,
-        Answer::Locks([]) | Answer::Services([]) | Answer::Marks([]) => {}
-        Answer::Service(service) if service.healthy.is_empty() && service.failing.is_empty() => {}
-        Answer::Members(_)
-        | Answer::Statuses(_)
-        | Answer::Hashes(_)
-        | Answer::FileStatus(_)
-        | Answer::FileHash(_)
-        | Answer::Locks(_)
-        | Answer::Marks(_)
-        | Answer::Service(_)
-        | Answer::Services(_)
+        Response::Health(endpoints) => health(out, printer, endpoints)?,
+        Response::Locks([]) | Response::Services([]) | Response::Marks([]) => {}
+        Response::Service(service) if service.healthy.is_empty() && service.failing.is_empty() => {}
+        Response::Members(_)
+        | Response::Statuses(_)
+        | Response::Hashes(_)
+        | Response::FileStatus(_)
+        | Response::FileHash(_)
+        | Response::Locks(_)
+        | Response::Marks(_)
+        | Response::Service(_)
+        | Response::Services(_)
             if printer.is_interactive() =>
         {
-            return table::write(out, printer, answer);
+            return table::write(out, printer, response);
         }
-        Answer::Members(members) => lines(out, &member_tables::members(members))?,
-        Answer::Statuses(statuses) => lines(out, &member_tables::statuses(statuses))?,
-        Answer::Hashes(hashes) => lines(out, &member_tables::hashes(hashes))?,
-        Answer::FileStatus(status) => lines(out, &member_tables::file_status(status))?,
-        Answer::FileHash(hash) => lines(out, &member_tables::file_hash(hash))?,
-        Answer::Downgrade { name, cluster } => writeln!(
+        Response::Members(members) => lines(out, &member_tables::members(members))?,
+        Response::Statuses(statuses) => lines(out, &member_tables::statuses(statuses))?,
+        Response::Hashes(hashes) => lines(out, &member_tables::hashes(hashes))?,
+        Response::FileStatus(status) => lines(out, &member_tables::file_status(status))?,
+        Response::FileHash(hash) => lines(out, &member_tables::file_hash(hash))?,
+        Response::Downgrade { name, cluster } => writeln!(
             out,
             "Downgrade {name} success, cluster version {}",
             cluster.version
         )?,
-        Answer::Locks(locks) => lines(out, &coordination::lock_rows(locks, printer.hex))?,
-        Answer::Backup(listing) => backup::lines(out, listing)?,
-        Answer::Certificates(all) => lines(out, &super::certificates::rows(all))?,
-        Answer::History(listing) => history::lines(out, listing, printer.hex)?,
-        Answer::Written { report, dry_run } => {
+        Response::Locks(locks) => lines(out, &coordination::lock_rows(locks, printer.hex))?,
+        Response::Backup(listing) => backup::lines(out, listing)?,
+        Response::Certificates(all) => lines(out, &super::certificates::rows(all))?,
+        Response::History(listing) => history::lines(out, listing, printer.hex)?,
+        Response::Written { report, dry_run } => {
             history::written_lines(out, report, *dry_run, printer.hex)?
         }
-        Answer::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
-        Answer::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
-        Answer::Service(service) => registry::lines(out, registry::entry_rows(service))?,
-        Answer::Marks(marks) => registry::lines(out, registry::mark_rows(marks, printer.hex))?,
-        Answer::Services(services) => registry::service_lines(out, services, printer.hex)?,
-        Answer::Verdict(report) => super::verdict::lines(out, printer, report)?,
-        Answer::Standby(status) => standby::status_lines(out, status)?,
-        Answer::Promoted(promoted) => standby::promoted_lines(out, promoted)?,
-        Answer::Demoted(demoted) => standby::demoted_line(out, demoted)?,
-        Answer::Aborted(aborted) => standby::aborted_line(out, aborted)?,
-        Answer::Resumed(resumed) => standby::resumed_line(out, resumed)?,
-        Answer::LeaderMoved { from, to, .. } => {
+        Response::Jobs(jobs) => coordination::jobs(out, printer, jobs)?,
+        Response::Endpoints(endpoints) => registry::addresses(out, endpoints)?,
+        Response::Service(service) => registry::lines(out, registry::entry_rows(service))?,
+        Response::Marks(marks) => registry::lines(out, registry::mark_rows(marks, printer.hex))?,
+        Response::Services(services) => registry::service_lines(out, services, printer.hex)?,
+        Response::ClusterStatus(report) => super::status::lines(out, printer, report)?,
+        Response::Standby(status) => standby::status_lines(out, status)?,
+        Response::Promoted(promoted) => standby::promoted_lines(out, promoted)?,
+        Response::Demoted(demoted) => standby::demoted_line(out, demoted)?,
+        Response::Aborted(aborted) => standby::aborted_line(out, aborted)?,
+        Response::Resumed(resumed) => standby::resumed_line(out, resumed)?,
+        Response::LeaderMoved { from, to, .. } => {
             writeln!(out, "Leadership transferred from {from:x} to {to:x}")?
         }
-        Answer::AuthStatus(status) => {
+        Response::AuthStatus(status) => {
             writeln!(out, "Authentication Status: {}", status.enabled)?;
             writeln!(out, "AuthRevision: {}", status.auth_revision)?;
         }
-        Answer::User { name, user } => {
+        Response::User { name, user } => {
             let roles: String = user.roles.iter().map(|role| format!(" {role}")).collect();
             writeln!(out, "User: {name}\nRoles:{roles}")?;
         }
-        Answer::Users(users) => names(out, &users.users)?,
-        Answer::Role { name, role: found } => role(out, name, found)?,
-        Answer::Roles(roles) => names(out, &roles.roles)?,
-        Answer::Done { message, .. } => writeln!(out, "{message}")?,
-        Answer::Alarms { alarms, .. } => {
+        Response::Users(users) => names(out, &users.users)?,
+        Response::Role { name, role: found } => role(out, name, found)?,
+        Response::Roles(roles) => names(out, &roles.roles)?,
+        Response::Done { message, .. } => writeln!(out, "{message}")?,
+        Response::Alarms { alarms, .. } => {
             for alarm in *alarms {
                 writeln!(out, "{}", alarm_text(alarm))?;
             }
@@ -164,11 +168,11 @@ fn txn(out: &mut Output, printer: &Printer, done: &TxnResult) -> io::Result<()> 
     for result in &done.results {
         writeln!(out)?;
         match result {
-            OpResult::Range(range) => write(out, printer, &Answer::Range(range))?,
-            OpResult::Put(put) => write(out, printer, &Answer::Put(put))?,
-            OpResult::Delete(deleted) => write(out, printer, &Answer::Delete(deleted))?,
+            OpResult::Range(range) => write(out, printer, &Response::Range(range))?,
+            OpResult::Put(put) => write(out, printer, &Response::Put(put))?,
+            OpResult::Delete(deleted) => write(out, printer, &Response::Delete(deleted))?,
             // A transaction that was parsed from etcdctl's format has no nested ones.
-            OpResult::Txn(within) => write(out, printer, &Answer::Txn(within))?,
+            OpResult::Txn(within) => write(out, printer, &Response::Txn(within))?,
         };
     }
     Ok(())

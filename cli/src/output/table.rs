@@ -9,34 +9,38 @@ use comfy_table::presets::UTF8_FULL_CONDENSED;
 use comfy_table::{Attribute, Cell, Color, ContentArrangement};
 use unicode_width::UnicodeWidthStr;
 
-use super::answer::Answer;
 use super::member_tables::{self, Table};
+use super::response::Response;
 use super::{Printer, Written, backup, coordination, history, registry};
 use crate::terminal::{Output, escape};
 
 /// Wider cells are wrapped at spaces.
 const MAX_CELL_WIDTH: usize = 30;
 
-pub(super) fn write(out: &mut Output, printer: &Printer, answer: &Answer) -> io::Result<Written> {
-    let table = match answer {
-        Answer::Members(members) => member_tables::members(members),
-        Answer::Health(endpoints) => member_tables::health(endpoints),
-        Answer::Statuses(statuses) => member_tables::statuses(statuses),
-        Answer::Hashes(hashes) => member_tables::hashes(hashes),
-        Answer::FileStatus(status) => member_tables::file_status(status),
-        Answer::FileHash(hash) => member_tables::file_hash(hash),
-        Answer::Verdict(report) => {
-            return super::verdict::lines(out, printer, report).map(|()| Written::Yes);
+pub(super) fn write(
+    out: &mut Output,
+    printer: &Printer,
+    response: &Response,
+) -> io::Result<Written> {
+    let table = match response {
+        Response::Members(members) => member_tables::members(members),
+        Response::Health(endpoints) => member_tables::health(endpoints),
+        Response::Statuses(statuses) => member_tables::statuses(statuses),
+        Response::Hashes(hashes) => member_tables::hashes(hashes),
+        Response::FileStatus(status) => member_tables::file_status(status),
+        Response::FileHash(hash) => member_tables::file_hash(hash),
+        Response::ClusterStatus(report) => {
+            return super::status::lines(out, printer, report).map(|()| Written::Yes);
         }
-        Answer::Backup(listing) => backup::rows(listing),
-        Answer::Certificates(all) => super::certificates::rows(all),
-        Answer::History(listing) => history::rows(listing, printer.hex),
-        Answer::Locks(locks) => coordination::lock_rows(locks, printer.hex),
-        Answer::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
-        Answer::Endpoints(endpoints) => registry::endpoint_rows(endpoints),
-        Answer::Marks(marks) => registry::mark_rows(marks, printer.hex),
-        Answer::Service(service) => registry::entry_rows(service),
-        Answer::Services(services) => registry::service_rows(services, printer.hex),
+        Response::Backup(listing) => backup::rows(listing),
+        Response::Certificates(all) => super::certificates::rows(all),
+        Response::History(listing) => history::rows(listing, printer.hex),
+        Response::Locks(locks) => coordination::lock_rows(locks, printer.hex),
+        Response::Jobs(jobs) => coordination::job_rows(jobs, printer.hex),
+        Response::Endpoints(endpoints) => registry::endpoint_rows(endpoints),
+        Response::Marks(marks) => registry::mark_rows(marks, printer.hex),
+        Response::Service(service) => registry::entry_rows(service),
+        Response::Services(services) => registry::service_rows(services, printer.hex),
         _ => return Ok(Written::Unsupported),
     };
     if printer.terminal {

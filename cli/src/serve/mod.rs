@@ -1,8 +1,8 @@
 //! `keystead serve`: parses the flags, runs a member and stops it on a signal. The exit codes are
 //! etcd's.
 
+mod banner;
 pub mod container_health;
-mod greeting;
 mod notify;
 
 use std::io::{self, IsTerminal};
@@ -12,8 +12,10 @@ use std::sync::mpsc::channel;
 use std::thread;
 
 use keystead_client::{ConnectOptions, Credentials, Identity, Tls, split_endpoints};
-use keystead_config::{Given, REPORTED_VERSION, Refusal, STOP_WITH_STDIN, StandbySource, Unusable};
-use keystead_logging::Log;
+use keystead_config::{
+    ConfigError, FlagSet, ParseError, REPORTED_VERSION, STOP_WITH_STDIN, StandbySource,
+};
+use keystead_logging::LogOptions;
 use keystead_server::tls::{KeyPair, redact};
 use keystead_server::{Config, RunningMember, StartError};
 use keystead_standby::SourceReplicator;
@@ -24,30 +26,30 @@ use tracing::{error, info, warn};
 
 use crate::context::address;
 use crate::version;
-use greeting::Greeting;
+use banner::Banner;
 
 /// Runs a member with the given arguments. Returns when it has stopped.
-pub fn main(program: &'static str, words: impl Iterator<Item = String>) -> ExitCode {
+pub fn main(program: &'static str, args: impl Iterator<Item = String>) -> ExitCode {
     let environment = std::env::vars_os().map(|(name, value)| {
         let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         (text(name), text(value))
     });
-    let given = match keystead_config::read(program, words, environment) {
-        Ok(given) => given,
-        Err(Unusable::Help(help)) => {
+    let flags = match keystead_config::read(program, args, environment) {
+        Ok(flags) => flags,
+        Err(ParseError::Help(help)) => {
             // Printing fails only if the output is closed.
             let _ = help.print();
             return ExitCode::SUCCESS;
         }
-        Err(Unusable::Refused(refusal)) => return refuse(program, &refusal),
+        Err(ParseError::Invalid(error)) => return report_config_error(program, &error),
     };
-    if given.version {
-        print!("{}", version::text(given.get(REPORTED_VERSION)));
+    if flags.version {
+        print!("{}", version::text(flags.get(REPORTED_VERSION)));
         return ExitCode::SUCCESS;
     }
-    match prepare(program, &given) {
+    match prepare(program, &flags) {
         Ok(start) => run(start),
-        Err(refusal) => refuse(program, &refusal),
+        Err(error) => report_config_error(program, &error),
     }
 }
 
@@ -59,18 +61,18 @@ struct Start {
     /// Whether the member stops when the standard input ends.
     stops_with_stdin: bool,
     /// What to tell the person at the terminal, if there is one.
-    greeting: Option<Greeting>,
+    banner: Option<Banner>,
 }
 
 /// Builds the configuration and starts the log.
-fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
+fn prepare(program: &str, flags: &FlagSet) -> Result<Start, ConfigError> {
     let suffix = if program == "etcd" {
         "etcd"
     } else {
         "keystead"
     };
-    let mut config = keystead_config::build(given, suffix)?;
-    let source = keystead_config::standby_source(given)?.map(connect_options);
+    let mut config = keystead_config::build(flags, suffix)?;
+    let source = keystead_config::standby_source(flags)?.map(connect_options);
     if let Some(tls) = source.as_ref().map(|source| source.tls.clone()) {
         let own = tls.identity.map(|identity| identity.certificate);
         config.replicator_certificates = own.into_iter().chain(tls.ca).collect();
@@ -79,30 +81,30 @@ fn prepare(program: &str, given: &Given) -> Result<Start, Refusal> {
     let replicator = replicator.map_err(|error| format!("--standby-of: {error}"))?;
     let replicator = replicator.map(Arc::new);
     config.replicator = replicator.clone().map(|replicator| replicator as _);
-    let greeting = Greeting::of(program, given, &config, io::stderr().is_terminal());
-    let quiets_log = greeting.as_ref().is_some_and(|it| it.quiets_log);
+    let banner = Banner::of(program, flags, &config, io::stderr().is_terminal());
+    let quiets_log = banner.as_ref().is_some_and(|it| it.quiets_log);
     let mut start = Start {
-        greeting,
+        banner,
         config,
         replicator,
-        stops_with_stdin: given.switch(STOP_WITH_STDIN)?,
+        stops_with_stdin: flags.switch(STOP_WITH_STDIN)?,
     };
-    let mut usual = Log::default();
+    let mut defaults = LogOptions::default();
     if quiets_log {
-        usual.level = "warn";
+        defaults.level = "warn";
     }
     // Called as `etcd`, log in JSON by default: programs may read the log, even from a terminal.
-    usual.format = (program == "etcd").then_some("json");
-    keystead_logging::start(&keystead_config::log_options(given, &usual)?)?;
+    defaults.format = (program == "etcd").then_some("json");
+    keystead_logging::start(&keystead_config::log_options(flags, &defaults)?)?;
     keystead_server::abort_on_panic();
-    if let Some(path) = &given.file {
+    if let Some(path) = &flags.file {
         info!(
             path,
             "loaded server configuration, other configuration command line flags and environment variables will be \
              ignored if provided"
         );
     }
-    for warning in keystead_config::warnings(given, &start.config) {
+    for warning in keystead_config::warnings(flags, &start.config) {
         warn!("{}", redact(&warning));
     }
     container_health::listen(&mut start.config);
@@ -133,18 +135,18 @@ fn connect_options(source: StandbySource) -> ConnectOptions {
 }
 
 /// Reports why no member was started: in a readable line on a terminal, otherwise in the log.
-fn refuse(program: &str, refusal: &Refusal) -> ExitCode {
-    let (sentence, code) = match refusal {
-        Refusal::Usage(sentence) => (sentence, 2),
-        Refusal::Invalid(sentence) => (sentence, 1),
+fn report_config_error(program: &str, error: &ConfigError) -> ExitCode {
+    let (message, code) = match error {
+        ConfigError::Usage(message) => (message, 2),
+        ConfigError::Invalid(message) => (message, 1),
     };
-    let sentence = redact(sentence);
+    let message = redact(message);
     if io::stderr().is_terminal() {
-        eprintln!("\x1b[31m{program}:\x1b[0m {sentence}");
-    } else if code == 2 || keystead_logging::start(&Log::default()).is_err() {
-        eprintln!("{sentence}");
+        eprintln!("\x1b[31m{program}:\x1b[0m {message}");
+    } else if code == 2 || keystead_logging::start(&LogOptions::default()).is_err() {
+        eprintln!("{message}");
     } else {
-        warn!(error = sentence, "failed to verify flags");
+        warn!(error = message, "failed to verify flags");
     }
     if code == 2 {
         eprintln!("Run `{program} --help` for a list of flags.");
@@ -153,7 +155,7 @@ fn refuse(program: &str, refusal: &Refusal) -> ExitCode {
 }
 
 /// Why a running member stops.
-enum Ending {
+enum StopReason {
     Signal(i32),
     /// The standard input has ended, because the program that started the member is gone.
     StdinEnded,
@@ -172,8 +174,8 @@ fn run(start: Start) -> ExitCode {
         }
     };
     let name = start.config.name.clone();
-    if let Some(greeting) = &start.greeting {
-        greeting.print_start();
+    if let Some(banner) = &start.banner {
+        banner.print_start();
     }
     let (signalled, received) = channel();
     let removed = signalled.clone();
@@ -184,14 +186,14 @@ fn run(start: Start) -> ExitCode {
             // Ignore the input. An error counts as its end.
             io::copy(&mut io::stdin().lock(), &mut io::sink()).ok();
             stop.send_replace(true);
-            ended.send(Ending::StdinEnded).ok();
+            ended.send(StopReason::StdinEnded).ok();
         });
     }
     thread::spawn(move || {
         for signal in signals.forever() {
             // Further signals have no effect.
             stop.send_replace(true);
-            signalled.send(Ending::Signal(signal)).ok();
+            signalled.send(StopReason::Signal(signal)).ok();
         }
     });
     let member = match RunningMember::start(start.config, stopping) {
@@ -199,8 +201,8 @@ fn run(start: Start) -> ExitCode {
         Err(StartError::Interrupted) => {
             info!("stopped before serving clients");
             return match received.recv() {
-                Ok(Ending::Signal(signal)) => leave(signal),
-                Ok(Ending::StdinEnded) => ExitCode::SUCCESS,
+                Ok(StopReason::Signal(signal)) => exit_by_signal(signal),
+                Ok(StopReason::StdinEnded) => ExitCode::SUCCESS,
                 _ => ExitCode::from(1),
             };
         }
@@ -214,9 +216,9 @@ fn run(start: Start) -> ExitCode {
             };
         }
     };
-    let following = start.replicator.map(|it| it.start(member.standby()));
-    let following = match following.transpose() {
-        Ok(following) => following,
+    let replication = start.replicator.map(|it| it.start(member.standby()));
+    let replication = match replication.transpose() {
+        Ok(replication) => replication,
         Err(error) => {
             error!(%error, "could not start replication from the source");
             member.shutdown();
@@ -233,8 +235,8 @@ fn run(start: Start) -> ExitCode {
         clients = clients.join(","),
         "ready to serve client requests"
     );
-    if let Some(greeting) = &start.greeting {
-        greeting.print_ready(member.client_addresses());
+    if let Some(banner) = &start.banner {
+        banner.print_ready(member.client_addresses());
     }
     if let Err(error) = notify::ready() {
         warn!(%error, "could not notify the service manager that the member is ready");
@@ -243,29 +245,29 @@ fn run(start: Start) -> ExitCode {
     thread::spawn(move || {
         // This thread also ends when the member stops. The send then fails.
         if was_removed.wait() {
-            removed.send(Ending::Removed).ok();
+            removed.send(StopReason::Removed).ok();
         }
     });
-    let ending = received.recv().unwrap_or(Ending::Removed);
-    match ending {
-        Ending::Signal(signal) => info!(signal, "received signal; shutting down"),
-        Ending::StdinEnded => info!("standard input closed; shutting down"),
-        Ending::Removed => error!(
+    let reason = received.recv().unwrap_or(StopReason::Removed);
+    match reason {
+        StopReason::Signal(signal) => info!(signal, "received signal; shutting down"),
+        StopReason::StdinEnded => info!("standard input closed; shutting down"),
+        StopReason::Removed => error!(
             "the member has been permanently removed from the cluster: its data directory must not be used again"
         ),
     }
-    drop(following);
+    drop(replication);
     member.shutdown();
     info!("stopped");
-    match ending {
-        Ending::Signal(signal) => leave(signal),
-        Ending::StdinEnded | Ending::Removed => ExitCode::SUCCESS,
+    match reason {
+        StopReason::Signal(signal) => exit_by_signal(signal),
+        StopReason::StdinEnded | StopReason::Removed => ExitCode::SUCCESS,
     }
 }
 
 /// Exits as etcd does: by the signal itself, so that the parent process sees it, or with 0 as
 /// process 1, for which signals have no default effect.
-fn leave(signal: i32) -> ExitCode {
+fn exit_by_signal(signal: i32) -> ExitCode {
     if std::process::id() != 1 && signal_hook::low_level::emulate_default_handler(signal).is_err() {
         return ExitCode::from(1);
     }

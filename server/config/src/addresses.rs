@@ -3,17 +3,17 @@
 
 use keystead_server::config::{Encryption, Listen};
 
-use super::given::{Given, Refusal};
+use super::flag_set::{ConfigError, FlagSet};
 use super::url::{self, Url};
 
 /// Reads a list of URLs. It is empty if the flag has neither a value nor a default.
 ///
 /// # Errors
 /// etcd's message for an invalid URL.
-pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, Refusal> {
+pub fn urls(flags: &FlagSet, name: &str) -> Result<Vec<Url>, ConfigError> {
     let mut urls = Vec::new();
-    url::replace(&mut urls, &given.default_text(name))?;
-    given.parse(name, |text| url::replace(&mut urls, text))?;
+    url::replace(&mut urls, &flags.default_text(name))?;
+    flags.parse(name, |text| url::replace(&mut urls, text))?;
     Ok(urls)
 }
 
@@ -21,10 +21,10 @@ pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, Refusal> {
 ///
 /// # Errors
 /// etcd's message for an invalid URL.
-pub fn client_urls(given: &Given) -> Result<Vec<Url>, Refusal> {
-    match given.text("listen-client-urls") {
-        Some(_) => urls(given, "listen-client-urls"),
-        None => urls(given, "default-listen-client-urls"),
+pub fn client_urls(flags: &FlagSet) -> Result<Vec<Url>, ConfigError> {
+    match flags.text("listen-client-urls") {
+        Some(_) => urls(flags, "listen-client-urls"),
+        None => urls(flags, "default-listen-client-urls"),
     }
 }
 
@@ -33,7 +33,7 @@ pub fn client_urls(given: &Given) -> Result<Vec<Url>, Refusal> {
 ///
 /// # Errors
 /// etcd's message for a URL without an IP address or port.
-pub fn listened(urls: &[Url]) -> Result<Vec<Listen>, Refusal> {
+pub fn listeners(urls: &[Url]) -> Result<Vec<Listen>, ConfigError> {
     let mut all: Vec<Listen> = Vec::new();
     for url in urls {
         let address = url.listen_address()?;
@@ -57,8 +57,8 @@ pub fn listened(urls: &[Url]) -> Result<Vec<Listen>, Refusal> {
 ///
 /// # Errors
 /// etcd's message for a URL to which nothing can connect.
-pub fn advertised(given: &Given, name: &str) -> Result<Vec<String>, Refusal> {
-    let urls = urls(given, name)?;
+pub fn advertised(flags: &FlagSet, name: &str) -> Result<Vec<String>, ConfigError> {
+    let urls = urls(flags, name)?;
     let texts: Vec<String> = urls.iter().map(Url::to_string).collect();
     for url in urls {
         url.check_advertised().map_err(|why| {

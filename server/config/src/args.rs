@@ -9,18 +9,18 @@ use keystead_server::config::is_secret_flag;
 
 use crate::file;
 use crate::flag::Effect;
+use crate::flag_set::{self, ConfigError, FlagSet, Origin, variable};
 use crate::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
-use crate::given::{self, Given, Origin, Refusal, variable};
 use crate::security_settings::concerns_security;
 use crate::value::{self, Kind};
 
 /// The reason why the arguments do not start a member.
 #[derive(Debug)]
-pub enum Unusable {
+pub enum ParseError {
     /// The user asked for this help.
     Help(clap::Error),
     /// The arguments are invalid.
-    Refused(Refusal),
+    Invalid(ConfigError),
 }
 
 /// Defines the flags and the help of `serve` for the given program name.
@@ -81,79 +81,79 @@ fn arg(name: &'static str, kind: Kind) -> Arg {
 /// that they specify.
 ///
 /// # Errors
-/// See [`Unusable`].
+/// See [`ParseError`].
 pub fn read(
     program: &'static str,
-    words: impl Iterator<Item = String>,
+    args: impl Iterator<Item = String>,
     environment: impl Iterator<Item = (String, String)>,
-) -> Result<Given, Unusable> {
-    let words = Vec::from_iter(std::iter::once(program.to_owned()).chain(words.map(long_form)));
+) -> Result<FlagSet, ParseError> {
+    let args = Vec::from_iter(std::iter::once(program.to_owned()).chain(args.map(long_form)));
     let matches = command(program)
-        .try_get_matches_from(&words)
-        .map_err(|error| unusable(error, &words))?;
+        .try_get_matches_from(&args)
+        .map_err(|error| parse_error(error, &args))?;
     let mut variables: BTreeMap<String, String> = environment
         .filter(|(name, value)| name.starts_with("ETCD_") && !value.is_empty())
         .collect();
     // Kubernetes and container images often set this variable. It must not turn the start into
     // `--version`.
     variables.remove(&variable(VERSION));
-    let mut given = read_all(&matches, variables).map_err(Unusable::Refused)?;
-    given.read_password_files().map_err(Unusable::Refused)?;
-    Ok(given)
+    let mut flags = read_all(&matches, variables).map_err(ParseError::Invalid)?;
+    flags.read_password_files().map_err(ParseError::Invalid)?;
+    Ok(flags)
 }
 
 fn read_all(
     matches: &ArgMatches,
     mut variables: BTreeMap<String, String>,
-) -> Result<Given, Refusal> {
-    let mut flags = Vec::new();
+) -> Result<FlagSet, ConfigError> {
+    let mut arguments = Vec::new();
     for (name, flag) in TABLE.names() {
         for text in matches.get_many::<String>(name).into_iter().flatten() {
             // Go's flag package checks every flag before etcd reads the configuration file, so an
             // invalid one is always an error.
-            given::check(name, flag.kind(), text, Origin::Flag)?;
-            flags.push((name, text.as_str()));
+            flag_set::check(name, flag.kind(), text, Origin::Flag)?;
+            arguments.push((name, text.as_str()));
         }
     }
-    let last = |wanted| flags.iter().rfind(|(name, _)| *name == wanted);
-    let mut given = Given::new(TABLE);
+    let last = |wanted| arguments.iter().rfind(|(name, _)| *name == wanted);
+    let mut flags = FlagSet::new(TABLE);
     if last(VERSION).is_some_and(|(_, text)| value::switch(text) == Ok(true)) {
-        given.version = true;
+        flags.version = true;
         let reported = last(REPORTED_VERSION).map(|(_, text)| (*text).to_owned());
         if let Some(text) = reported.or_else(|| variables.remove(&variable(REPORTED_VERSION))) {
-            given.take(REPORTED_VERSION, &text, Origin::Flag)?;
+            flags.take(REPORTED_VERSION, &text, Origin::Flag)?;
         }
-        return Ok(given);
+        return Ok(flags);
     }
     let file = last(CONFIG_FILE).map(|(_, path)| (*path).to_owned());
     if let Some(path) = file.or_else(|| variables.remove(&variable(CONFIG_FILE))) {
-        let mut given = file::read(&path)?;
-        refuse_ignored_security(&given, &flags, &variables)?;
-        let warnings = overridden(&given, &flags, &variables);
-        given.warnings.extend(warnings);
-        return Ok(given);
+        let mut flags = file::read(&path)?;
+        refuse_ignored_security(&flags, &arguments, &variables)?;
+        let warnings = overridden(&flags, &arguments, &variables);
+        flags.warnings.extend(warnings);
+        return Ok(flags);
     }
-    for (name, text) in flags {
-        given.take(name, text, Origin::Flag)?;
+    for (name, text) in arguments {
+        flags.take(name, text, Origin::Flag)?;
     }
-    read_variables(&mut given, matches, variables)?;
-    Ok(given)
+    read_variables(&mut flags, matches, variables)?;
+    Ok(flags)
 }
 
 /// Beside a configuration file, flags and variables have no effect. Refuses those that ask for a protection which the file
 /// does not set. Images export such variables with their defaults, or with the values that the file has too.
 fn refuse_ignored_security(
-    file: &Given,
-    flags: &[(&str, &str)],
+    file: &FlagSet,
+    arguments: &[(&str, &str)],
     variables: &BTreeMap<String, String>,
-) -> Result<(), Refusal> {
+) -> Result<(), ConfigError> {
     // The kind of token protects nothing, and Bitnami's chart always exports it.
     let protects = |name: &str| concerns_security(name) && !name.starts_with("auth-token");
     for (name, flag) in TABLE.names().filter(|(name, _)| protects(name)) {
-        let Some((written, text)) = beside_file(name, flags, variables) else {
+        let Some((written, text)) = flag_or_variable(name, arguments, variables) else {
             continue;
         };
-        let mut ignored = Given::new(TABLE);
+        let mut ignored = FlagSet::new(TABLE);
         ignored.take(name, text, Origin::Flag).ok();
         let is_missing = match flag.kind() {
             Kind::Switch => !file.is_changed(flag.name),
@@ -168,15 +168,15 @@ fn refuse_ignored_security(
 
 /// A warning for each flag or environment variable that asks for something else than the configuration file.
 fn overridden(
-    file: &Given,
-    flags: &[(&str, &str)],
+    file: &FlagSet,
+    arguments: &[(&str, &str)],
     variables: &BTreeMap<String, String>,
 ) -> Vec<String> {
     let names = TABLE
         .names()
         .filter(|(name, _)| ![CONFIG_FILE, VERSION].contains(name));
     let warnings = names.filter_map(|(name, flag)| {
-        let (written, text) = beside_file(name, flags, variables)?;
+        let (written, text) = flag_or_variable(name, arguments, variables)?;
         let advice = match name {
             "force-new-cluster" => "use `keystead recover --config-file`",
             _ => "set it in the file",
@@ -188,22 +188,22 @@ fn overridden(
 }
 
 /// The flag `name` as it was written, or else its environment variable, with its last value.
-fn beside_file<'a>(
+fn flag_or_variable<'a>(
     name: &str,
-    flags: &[(&str, &'a str)],
+    arguments: &[(&str, &'a str)],
     variables: &'a BTreeMap<String, String>,
 ) -> Option<(String, &'a str)> {
-    let as_flag = flags.iter().rfind(|(it, _)| *it == name);
+    let as_flag = arguments.iter().rfind(|(it, _)| *it == name);
     let as_flag = as_flag.map(|(_, text)| (format!("--{name}"), *text));
     as_flag.or_else(|| Some((variable(name), variables.get(&variable(name))?.as_str())))
 }
 
 /// Adds the environment variables. As in etcd, a flag and its variable must not both be set.
 fn read_variables(
-    given: &mut Given,
+    flags: &mut FlagSet,
     matches: &ArgMatches,
     mut variables: BTreeMap<String, String>,
-) -> Result<(), Refusal> {
+) -> Result<(), ConfigError> {
     for (name, _) in TABLE.names() {
         let variable = variable(name);
         let Some(text) = variables.remove(&variable) else {
@@ -211,22 +211,22 @@ fn read_variables(
         };
         if matches.contains_id(name) {
             let text = if is_secret_flag(name) { "..." } else { &text };
-            return Err(Refusal::Invalid(format!(
+            return Err(ConfigError::Invalid(format!(
                 "conflicting environment variable \"{variable}\" is shadowed by corresponding command-line flag \
                  (either unset environment variable or disable flag): {variable}={text}"
             )));
         }
-        given.take(name, &text, Origin::Variable)?;
+        flags.take(name, &text, Origin::Variable)?;
     }
     let unknown = variables.into_keys();
-    given
+    flags
         .warnings
         .extend(unknown.map(|name| format!("unrecognized environment variable {name}")));
     Ok(())
 }
 
 /// Converts clap's error to Go's message.
-fn unusable(error: clap::Error, words: &[String]) -> Unusable {
+fn parse_error(error: clap::Error, args: &[String]) -> ParseError {
     let named = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
@@ -238,17 +238,15 @@ fn unusable(error: clap::Error, words: &[String]) -> Unusable {
         .split(['=', ' ', '['])
         .next()
         .unwrap_or_default();
-    let has_secret = |word: &String| is_secret_flag(word.split('=').next().unwrap_or_default());
+    let has_secret = |arg: &String| is_secret_flag(arg.split('=').next().unwrap_or_default());
     match error.kind() {
-        ErrorKind::DisplayHelp => Unusable::Help(error),
-        ErrorKind::UnknownArgument
-            if !argument.starts_with('-') && words.iter().any(has_secret) =>
-        {
-            let sentence = "an argument is not a valid flag; put a password with spaces in quotes";
-            Unusable::Refused(Refusal::Invalid(sentence.to_owned()))
+        ErrorKind::DisplayHelp => ParseError::Help(error),
+        ErrorKind::UnknownArgument if !argument.starts_with('-') && args.iter().any(has_secret) => {
+            let message = "an argument is not a valid flag; put a password with spaces in quotes";
+            ParseError::Invalid(ConfigError::Invalid(message.to_owned()))
         }
         ErrorKind::UnknownArgument if !argument.starts_with('-') || argument == "-" => {
-            Unusable::Refused(Refusal::Invalid(format!(
+            ParseError::Invalid(ConfigError::Invalid(format!(
                 "{argument:?} is not a valid flag"
             )))
         }
@@ -257,24 +255,24 @@ fn unusable(error: clap::Error, words: &[String]) -> Unusable {
                 "" => String::new(),
                 nearest => format!("; did you mean {nearest}?"),
             };
-            let sentence = format!("flag provided but not defined: -{flag}{advice}");
-            Unusable::Refused(Refusal::Usage(sentence))
+            let message = format!("flag provided but not defined: -{flag}{advice}");
+            ParseError::Invalid(ConfigError::Usage(message))
         }
-        ErrorKind::InvalidValue => {
-            Unusable::Refused(Refusal::Usage(format!("flag needs an argument: -{flag}")))
-        }
-        _ => Unusable::Refused(Refusal::Usage(error.to_string())),
+        ErrorKind::InvalidValue => ParseError::Invalid(ConfigError::Usage(format!(
+            "flag needs an argument: -{flag}"
+        ))),
+        _ => ParseError::Invalid(ConfigError::Usage(error.to_string())),
     }
 }
 
 /// Go's flag package accepts `-name` for `--name`.
-fn long_form(word: String) -> String {
-    let bare = word
+fn long_form(arg: String) -> String {
+    let bare = arg
         .strip_prefix('-')
         .filter(|rest| rest.len() > 1 && !rest.starts_with('-'));
     match bare {
         Some(rest) if rest.starts_with(|c: char| c.is_ascii_alphabetic()) => format!("--{rest}"),
-        _ => word,
+        _ => arg,
     }
 }
 
@@ -282,22 +280,22 @@ fn long_form(word: String) -> String {
 mod tests {
     use super::*;
 
-    fn given(words: &[&str], variables: &[(&str, &str)]) -> Result<Given, Refusal> {
+    fn flags(args: &[&str], variables: &[(&str, &str)]) -> Result<FlagSet, ConfigError> {
         let read = read(
             "serve",
-            words.iter().map(|word| (*word).to_owned()),
+            args.iter().map(|arg| (*arg).to_owned()),
             variables
                 .iter()
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
         );
-        read.map_err(|unusable| match unusable {
-            Unusable::Refused(refusal) => refusal,
-            Unusable::Help(_) => panic!("the arguments do not ask for help"),
+        read.map_err(|error| match error {
+            ParseError::Invalid(error) => error,
+            ParseError::Help(_) => panic!("the arguments do not ask for help"),
         })
     }
 
-    fn usage(sentence: &str) -> Result<(), Refusal> {
-        Err(Refusal::Usage(sentence.to_owned()))
+    fn usage(message: &str) -> Result<(), ConfigError> {
+        Err(ConfigError::Usage(message.to_owned()))
     }
 
     #[test]
@@ -311,7 +309,7 @@ mod tests {
             ("--cert-file=a", ("ETCD_CLIENT_CERT_AUTH", "false"), false),
             ("--name=m1", ("ETCD_AUTH_TOKEN", "jwt"), false),
         ] {
-            let read = given(&[&with_file, flag], &[variable]);
+            let read = flags(&[&with_file, flag], &[variable]);
             assert_eq!(read.is_err(), is_refused, "{flag} {variable:?}");
         }
     }
@@ -323,7 +321,7 @@ mod tests {
 
     #[test]
     fn flags_may_have_one_or_two_dashes_and_an_equals_sign() {
-        for words in [
+        for args in [
             &["-name", "m1"][..],
             &["--name", "m1"],
             &["--name=m1"],
@@ -331,40 +329,40 @@ mod tests {
             &["--name", "m0", "--name", "m1"],
         ] {
             assert_eq!(
-                given(words, &[]).expect("valid").get("name"),
+                flags(args, &[]).expect("valid").get("name"),
                 Some("m1"),
-                "{words:?}"
+                "{args:?}"
             );
         }
     }
 
     #[test]
     fn a_variable_sets_its_flag() {
-        let given = given(&[], &[("ETCD_MAX_TXN_OPS", "5"), ("ETCD_NAME", "")]).expect("valid");
-        assert_eq!(given.get("max-txn-ops"), Some("5"));
-        assert_eq!(given.get("name"), None, "an empty variable is ignored");
+        let flags = flags(&[], &[("ETCD_MAX_TXN_OPS", "5"), ("ETCD_NAME", "")]).expect("valid");
+        assert_eq!(flags.get("max-txn-ops"), Some("5"));
+        assert_eq!(flags.get("name"), None, "an empty variable is ignored");
     }
 
     #[test]
     fn a_flag_and_its_variable_together_are_refused() {
         assert!(
-            matches!(given(&["--name", "a"], &[("ETCD_NAME", "b")]), Err(Refusal::Invalid(text)) if text.contains("ETCD_NAME"))
+            matches!(flags(&["--name", "a"], &[("ETCD_NAME", "b")]), Err(ConfigError::Invalid(text)) if text.contains("ETCD_NAME"))
         );
     }
 
     #[test]
     fn unknown_variables_and_flags_without_effect_cause_warnings() {
-        let given = given(
+        let flags = flags(
             &["--snapshot-count=10000", "--snapshot-count=5"],
             &[("ETCD_SERVICE_HOST", "x"), ("ETCD_VERSION", "y")],
         )
         .expect("valid");
-        assert_eq!(given.warnings.len(), 2, "{:?}", given.warnings);
+        assert_eq!(flags.warnings.len(), 2, "{:?}", flags.warnings);
     }
 
     #[test]
     fn invalid_flags_are_refused_with_gos_messages() {
-        for (words, sentence) in [
+        for (args, message) in [
             (
                 &["--no-such-flag"][..],
                 "flag provided but not defined: -no-such-flag",
@@ -380,15 +378,15 @@ mod tests {
                 "invalid value \"many\" for flag -max-txn-ops: parse error",
             ),
         ] {
-            assert_eq!(given(words, &[]).map(drop), usage(sentence), "{words:?}");
+            assert_eq!(flags(args, &[]).map(drop), usage(message), "{args:?}");
         }
-        for words in [&["word"][..], &["-"], &["--pre-vote", "true"]] {
-            let word = words[words.len() - 1];
-            let sentence = format!("{word:?} is not a valid flag");
+        for args in [&["word"][..], &["-"], &["--pre-vote", "true"]] {
+            let arg = args[args.len() - 1];
+            let message = format!("{arg:?} is not a valid flag");
             assert_eq!(
-                given(words, &[]).map(drop),
-                Err(Refusal::Invalid(sentence)),
-                "{words:?}"
+                flags(args, &[]).map(drop),
+                Err(ConfigError::Invalid(message)),
+                "{args:?}"
             );
         }
     }
@@ -396,8 +394,8 @@ mod tests {
     #[test]
     fn the_error_for_an_invalid_variable_names_the_variable() {
         assert_eq!(
-            given(&[], &[("ETCD_MAX_TXN_OPS", "many")]).map(drop),
-            Err(Refusal::Invalid(
+            flags(&[], &[("ETCD_MAX_TXN_OPS", "many")]).map(drop),
+            Err(ConfigError::Invalid(
                 "invalid value \"many\" for ETCD_MAX_TXN_OPS: parse error".to_owned()
             ))
         );
@@ -405,10 +403,10 @@ mod tests {
 
     #[test]
     fn the_flag_version_takes_precedence_over_all_others() {
-        let words = ["--version", "--auto-tls", "--config-file", "none.yml"];
-        assert!(given(&words, &[]).expect("valid").version);
-        assert!(!given(&["--version=false"], &[]).expect("valid").version);
-        assert!(!given(&[], &[("ETCD_VERSION", "3")]).expect("valid").version);
+        let args = ["--version", "--auto-tls", "--config-file", "none.yml"];
+        assert!(flags(&args, &[]).expect("valid").version);
+        assert!(!flags(&["--version=false"], &[]).expect("valid").version);
+        assert!(!flags(&[], &[("ETCD_VERSION", "3")]).expect("valid").version);
     }
 
     #[test]
@@ -416,22 +414,22 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(&file, "max-txn-ops: 9").expect("written");
         let path = file.path().to_str().expect("a name of text");
-        let words = ["--name", "m1", "--force-new-cluster"];
+        let args = ["--name", "m1", "--force-new-cluster"];
         let variables = [("ETCD_CONFIG_FILE", path), ("ETCD_NAME", "m2")];
-        let given = given(&words, &variables).expect("valid");
+        let flags = flags(&args, &variables).expect("valid");
         assert_eq!(
-            (given.get("name"), given.get("max-txn-ops")),
+            (flags.get("name"), flags.get("max-txn-ops")),
             (None, Some("9"))
         );
-        assert_eq!(given.file.as_deref(), Some(path));
-        let named = Vec::from_iter(given.warnings.iter().filter_map(|it| it.split(' ').next()));
+        assert_eq!(flags.file.as_deref(), Some(path));
+        let named = Vec::from_iter(flags.warnings.iter().filter_map(|it| it.split(' ').next()));
         assert_eq!(named, ["--name", "--force-new-cluster"]);
     }
 
     #[test]
     fn old_names_of_renamed_flags_are_accepted() {
-        let given =
-            given(&["--experimental-watch-progress-notify-interval=5s"], &[]).expect("valid");
-        assert_eq!(given.get("watch-progress-notify-interval"), Some("5s"));
+        let flags =
+            flags(&["--experimental-watch-progress-notify-interval=5s"], &[]).expect("valid");
+        assert_eq!(flags.get("watch-progress-notify-interval"), Some("5s"));
     }
 }

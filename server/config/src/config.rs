@@ -5,32 +5,32 @@ use keystead_server::Config;
 use keystead_server::tls::redact;
 
 use crate::file;
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::flags::{self, TABLE};
-use crate::given::{Given, Refusal};
 
 /// Builds the configuration. The default data directory is `<name>.<suffix>`.
 ///
 /// # Errors
 /// A message that names the flag and says what to do.
-pub fn build(given: &Given, suffix: &str) -> Result<Config, Refusal> {
+pub fn build(flags: &FlagSet, suffix: &str) -> Result<Config, ConfigError> {
     let mut config = Config::default();
-    for flag in TABLE.flags().filter(|flag| given.get(flag.name).is_some()) {
+    for flag in TABLE.flags().filter(|flag| flags.get(flag.name).is_some()) {
         if let Some(field) = flag.field(&mut config) {
-            given.parse(flag.name, |text| field.set(text))?;
+            flags.parse(flag.name, |text| field.set(text))?;
         }
     }
-    let gates = flags::gates::of(given)?;
-    flags::member::apply(given, suffix, &mut config)?;
-    flags::tls::apply(given, &mut config)?;
-    flags::monitoring::apply(given, &mut config)?;
-    flags::discovery::apply(given, &mut config)?;
-    flags::features::apply(given, gates, &mut config)?;
-    config.auto_compaction = flags::auto_compaction::of(given)?;
-    flags::logging::apply(given, &mut config);
-    flags::http::apply(given, &mut config)?;
-    flags::auth::apply(given, &mut config)?;
-    flags::keystead::apply(given, gates, &mut config)?;
-    flags::clustering::apply(given, gates, &mut config)?;
+    let gates = flags::gates::of(flags)?;
+    flags::member::apply(flags, suffix, &mut config)?;
+    flags::tls::apply(flags, &mut config)?;
+    flags::monitoring::apply(flags, &mut config)?;
+    flags::discovery::apply(flags, &mut config)?;
+    flags::features::apply(flags, gates, &mut config)?;
+    config.auto_compaction = flags::auto_compaction::of(flags)?;
+    flags::logging::apply(flags, &mut config);
+    flags::http::apply(flags, &mut config)?;
+    flags::auth::apply(flags, &mut config)?;
+    flags::keystead::apply(flags, gates, &mut config)?;
+    flags::clustering::apply(flags, gates, &mut config)?;
     Ok(config)
 }
 
@@ -44,26 +44,26 @@ pub fn read_config_file(path: &str) -> Result<Config, String> {
             "{path} is a directory: pass the configuration file in it, such as keystead.yaml"
         ));
     }
-    let config = file::read(path).and_then(|given| build(&given, "keystead"));
-    config.map_err(|(Refusal::Usage(sentence) | Refusal::Invalid(sentence))| redact(&sentence))
+    let config = file::read(path).and_then(|flags| build(&flags, "keystead"));
+    config.map_err(|(ConfigError::Usage(message) | ConfigError::Invalid(message))| redact(&message))
 }
 
 /// Returns a warning for each flag or gate that does nothing in `config`.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     [
-        given.warnings.clone(),
-        flags::gates::warnings(given),
-        flags::member::warnings(given),
-        flags::tls::warnings(given, config),
-        flags::monitoring::warnings(given, config),
-        flags::discovery::warnings(given, config),
-        flags::features::warnings(given, config),
-        flags::auto_compaction::warnings(given, config),
-        flags::logging::warnings(given, config),
-        flags::auth::warnings(given, config),
-        flags::keystead::warnings(given, config),
-        flags::clustering::warnings(given, config),
-        flags::standby::warnings(given),
+        flags.warnings.clone(),
+        flags::gates::warnings(flags),
+        flags::member::warnings(flags),
+        flags::tls::warnings(flags, config),
+        flags::monitoring::warnings(flags, config),
+        flags::discovery::warnings(flags, config),
+        flags::features::warnings(flags, config),
+        flags::auto_compaction::warnings(flags, config),
+        flags::logging::warnings(flags, config),
+        flags::auth::warnings(flags, config),
+        flags::keystead::warnings(flags, config),
+        flags::clustering::warnings(flags, config),
+        flags::standby::warnings(flags),
     ]
     .concat()
 }
@@ -77,10 +77,10 @@ mod tests {
 
     use super::*;
 
-    fn built(words: &[&str]) -> Result<Config, Refusal> {
-        let words = words.iter().map(|word| (*word).to_owned());
+    fn built(args: &[&str]) -> Result<Config, ConfigError> {
+        let args = args.iter().map(|arg| (*arg).to_owned());
         build(
-            &crate::args::read("serve", words, std::iter::empty()).expect("known flags"),
+            &crate::args::read("serve", args, std::iter::empty()).expect("known flags"),
             "keystead",
         )
     }
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_flag() {
-        for (words, part) in [
+        for (args, part) in [
             (
                 &["--listen-client-urls=http://127.0.0.1:1"][..],
                 "--advertise-client-urls",
@@ -151,16 +151,16 @@ mod tests {
                  --feature-gates=InitialCorruptCheck=false at the same time",
             ),
         ] {
-            let (Refusal::Usage(sentence) | Refusal::Invalid(sentence)) =
-                built(words).expect_err("refused");
-            assert!(sentence.contains(part), "{words:?}: {sentence}");
+            let (ConfigError::Usage(message) | ConfigError::Invalid(message)) =
+                built(args).expect_err("refused");
+            assert!(message.contains(part), "{args:?}: {message}");
         }
     }
 
     #[test]
     fn corruption_checks_are_off_by_default_and_have_two_kinds_of_flags() {
-        let checks = |words: &[&str]| {
-            let config = built(words).expect("valid");
+        let checks = |args: &[&str]| {
+            let config = built(args).expect("valid");
             let times = [
                 config.corrupt_check_interval,
                 config.compact_hash_check_interval,
@@ -170,7 +170,7 @@ mod tests {
                 times.map(|it| it.map(|it| it.as_secs())),
             )
         };
-        for (words, expected) in [
+        for (args, expected) in [
             (&["--compact-hash-check-time=5s"][..], (false, [None, None])),
             (
                 &["--feature-gates=InitialCorruptCheck=true,CompactHashCheck=true"],
@@ -187,17 +187,17 @@ mod tests {
             ),
             (&["--corrupt-check-time=7s"], (false, [Some(7), None])),
         ] {
-            assert_eq!(checks(words), expected, "{words:?}");
+            assert_eq!(checks(args), expected, "{args:?}");
         }
     }
 
     #[test]
     fn lease_checkpoints_need_a_feature_gate_or_its_older_flag() {
-        let interval = |words: &[&str]| {
-            let config = built(words).expect("valid");
+        let interval = |args: &[&str]| {
+            let config = built(args).expect("valid");
             config.lease_checkpoint_interval.map(|it| it.as_secs())
         };
-        for (words, expected) in [
+        for (args, expected) in [
             (&["--lease-checkpoint-interval=7s"][..], None),
             (&["--feature-gates=LeaseCheckpoint=true"], Some(300)),
             (&["--feature-gates=AllAlpha=true"], Some(300)),
@@ -214,7 +214,7 @@ mod tests {
                 Some(7),
             ),
         ] {
-            assert_eq!(interval(words), expected, "{words:?}");
+            assert_eq!(interval(args), expected, "{args:?}");
         }
     }
 
@@ -238,8 +238,8 @@ mod tests {
             ("warning-unary-request-duration", &["0"], "300ms"),
         ] {
             let with = |values: &[&str]| {
-                let words = Vec::from_iter(values.iter().map(|value| format!("--{flag}={value}")));
-                let config = built(&Vec::from_iter(words.iter().map(String::as_str)));
+                let args = Vec::from_iter(values.iter().map(|value| format!("--{flag}={value}")));
+                let config = built(&Vec::from_iter(args.iter().map(String::as_str)));
                 format!("{:?}", config.expect(flag))
             };
             assert_eq!(with(values), with(&[same]), "{flag} {values:?}");
@@ -272,20 +272,20 @@ mod tests {
     #[test]
     fn zero_and_too_short_intervals_are_treated_as_in_etcd() {
         let defaults = Config::default();
-        for words in [
+        for args in [
             &["--grpc-keepalive-interval=0"][..],
             &[
                 "--grpc-keepalive-timeout=0s",
                 "--grpc-keepalive-interval=1s",
             ],
         ] {
-            let keepalive = built(words).expect("valid").keepalive;
-            assert_eq!(keepalive.interval, defaults.keepalive.interval, "{words:?}");
-            assert_eq!(keepalive.timeout, defaults.keepalive.timeout, "{words:?}");
+            let keepalive = built(args).expect("valid").keepalive;
+            assert_eq!(keepalive.interval, defaults.keepalive.interval, "{args:?}");
+            assert_eq!(keepalive.timeout, defaults.keepalive.timeout, "{args:?}");
         }
         let interval = |text| {
-            let word = format!("--watch-progress-notify-interval={text}");
-            built(&[word.as_str()])
+            let arg = format!("--watch-progress-notify-interval={text}");
+            built(&[arg.as_str()])
                 .expect("valid")
                 .watch_progress_interval
         };
@@ -305,11 +305,11 @@ mod tests {
             "--advertise-client-urls=unix://localhost:2379",
         ])
         .expect("valid");
-        let listened = config
+        let listeners = config
             .listen_client
             .iter()
             .map(|listen| listen.address.to_string());
-        assert_eq!(Vec::from_iter(listened), ["127.0.0.1:1", "localhost:2379"]);
+        assert_eq!(Vec::from_iter(listeners), ["127.0.0.1:1", "localhost:2379"]);
         assert_eq!(config.advertise_client_urls, ["unix://localhost:2379"]);
     }
 }

@@ -1,11 +1,11 @@
 //! Checks that no flag is ignored silently. It sets every flag of the table, so it covers new ones
 //! without a change here, unless they need a special value or other flags.
 
-use keystead_logging::Log;
+use keystead_logging::LogOptions;
 
 use super::flag::{Effect, Flag};
+use super::flag_set::{ConfigError, FlagSet, Origin};
 use super::flags::{self, CONFIG_FILE, STOP_WITH_STDIN, TABLE, VERSION};
-use super::given::{Given, Origin, Refusal};
 use super::value::Kind;
 use super::{config, value};
 
@@ -59,7 +59,7 @@ fn other_value(flag: &Flag) -> String {
         (_, Kind::Switch) if value::switch(&flag.default_text()) == Ok(true) => "false",
         (_, Kind::Switch | Kind::Ignored) => "true",
         (_, Kind::Unsigned | Kind::Integer) => "7777",
-        (_, Kind::Choice(words)) => words[0],
+        (_, Kind::Choice(choices)) => choices[0],
         (_, Kind::Duration) => "7s",
         (_, Kind::Text | Kind::List) => "b",
     };
@@ -67,18 +67,18 @@ fn other_value(flag: &Flag) -> String {
 }
 
 /// Returns all that `serve` would start with, as text, and its warnings.
-fn outcome(settings: &str) -> Result<(String, String), Refusal> {
-    let mut given = Given::new(TABLE);
+fn outcome(settings: &str) -> Result<(String, String), ConfigError> {
+    let mut flags = FlagSet::new(TABLE);
     for setting in settings.split_whitespace() {
         let (name, text) = setting.split_once('=').expect("a name and a value");
-        assert!(given.take(name, text, Origin::Flag)?, "{name} is unknown");
+        assert!(flags.take(name, text, Origin::Flag)?, "{name} is unknown");
     }
-    let config = config::build(&given, "keystead")?;
-    let log = flags::logging::log(&given, &Log::default())?;
-    let source = flags::standby::source(&given)?;
-    let stops = given.switch(STOP_WITH_STDIN)?;
+    let config = config::build(&flags, "keystead")?;
+    let log = flags::logging::log(&flags, &LogOptions::default())?;
+    let source = flags::standby::source(&flags)?;
+    let stops = flags.switch(STOP_WITH_STDIN)?;
     let started = format!("{config:?} {log:?} {source:?} {stops}");
-    Ok((started, config::warnings(&given, &config).join("\n")))
+    Ok((started, config::warnings(&flags, &config).join("\n")))
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn every_flag_changes_the_member_or_causes_a_warning_or_is_refused() {
         .names()
         .filter(|(name, _)| !TESTED_ELSEWHERE.contains(name));
     let before = CONTEXTS.map(|context| outcome(context).expect(context).0);
-    let mut faults = Vec::new();
+    let mut failures = Vec::new();
     for (name, flag) in names {
         let setting = format!("{name}={}", other_value(flag));
         let mut has_effect = false;
@@ -100,16 +100,16 @@ fn every_flag_changes_the_member_or_causes_a_warning_or_is_refused() {
                 .any(|name| warnings.contains(&format!("--{name} ")));
             has_effect |= after != *before && !is_warned;
             if after == *before && !is_warned && !context.split(' ').any(|it| it == setting) {
-                faults.push(format!("--{setting} is ignored beside {context:?}"));
+                failures.push(format!("--{setting} is ignored beside {context:?}"));
             }
         }
         let promises_effect =
             matches!(flag.effect, Effect::Configures(_)) && !NEVER_USED.contains(&name);
         if promises_effect && !has_effect {
-            faults.push(format!("--{setting} never has an effect"));
+            failures.push(format!("--{setting} never has an effect"));
         }
     }
-    assert!(faults.is_empty(), "{faults:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
 #[test]

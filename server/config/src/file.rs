@@ -13,8 +13,8 @@ use keystead_server::config::is_secret_flag;
 use keystead_server::tls::text_file::decode;
 use serde_json::{Map, Number, Value};
 
+use crate::flag_set::{ConfigError, FlagSet, Origin};
 use crate::flags::{CONFIG_FILE, TABLE, VERSION};
-use crate::given::{Given, Origin, Refusal};
 use crate::security_settings::{concerns_security, line_of};
 use crate::value::Kind;
 use crate::yaml;
@@ -113,14 +113,14 @@ const SNAPSHOT_ENTRIES: (&str, &str) = (
 /// etcd accepts this key for both ports, and uses it only for the peer port.
 const UNUSED_BY_ETCD: &str = "client-transport-security.skip-client-san-verification";
 
-/// The one key that is no flag. With it, a folder with the file and its certificates works wherever it is copied.
+/// The one key that is no flag. With it, a directory with the file and its certificates works wherever it is copied.
 const PATHS_FROM_FILE: &str = "paths-from-this-file";
 
 /// Reads the file.
 ///
 /// # Errors
 /// The file cannot be read, is too large, is not YAML, or has a value of the wrong type.
-pub fn read(path: &str) -> Result<Given, Refusal> {
+pub fn read(path: &str) -> Result<FlagSet, ConfigError> {
     let mut bytes = Vec::new();
     let file = File::open(path).map(|file| file.take(MAX_FILE_BYTES as u64 + 1));
     let read = file.and_then(|mut file| file.read_to_end(&mut bytes));
@@ -130,21 +130,21 @@ pub fn read(path: &str) -> Result<Given, Refusal> {
         return Err(format!("{path}: a configuration file may have at most {limit} KiB").into());
     }
     let text = decode(&bytes).ok_or_else(|| format!("{path}: neither UTF-8 nor UTF-16"))?;
-    let mut given = parse(&text).map_err(|refusal| match refusal {
-        Refusal::Invalid(sentence) | Refusal::Usage(sentence) => {
-            Refusal::Invalid(format!("{path}: {sentence}"))
+    let mut flags = parse(&text).map_err(|error| match error {
+        ConfigError::Invalid(message) | ConfigError::Usage(message) => {
+            ConfigError::Invalid(format!("{path}: {message}"))
         }
     })?;
-    if given.has_paths_from_file {
+    if flags.has_paths_from_file {
         let file = path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
-        given.resolve_paths(file.parent().unwrap_or(&file));
+        flags.resolve_paths(file.parent().unwrap_or(&file));
     }
-    given.file = Some(path.to_owned());
-    Ok(given)
+    flags.file = Some(path.to_owned());
+    Ok(flags)
 }
 
-fn parse(text: &str) -> Result<Given, Refusal> {
-    let mut given = Given::new(TABLE);
+fn parse(text: &str) -> Result<FlagSet, ConfigError> {
+    let mut flags = FlagSet::new(TABLE);
     let (root, ignored) = yaml::parse(text)?;
     for part in ignored {
         // A repeated option overrides the first, but a repeated section drops all options in it.
@@ -152,34 +152,34 @@ fn parse(text: &str) -> Result<Given, Refusal> {
         if keys_of(key).is_some() && concerns_security(key) {
             return Err(format!("{part}; no security setting is ignored").into());
         }
-        given
+        flags
             .warnings
             .push(format!("the configuration file, {part}"));
     }
     match root {
         Value::Null => {}
-        Value::Object(options) => take_all(&mut given, options)?,
+        Value::Object(options) => take_all(&mut flags, options)?,
         _ => return Err("not a map of options".to_owned().into()),
     }
-    if let Some((key, why)) = given.ignored_security.first() {
+    if let Some((key, why)) = flags.ignored_security.first() {
         let line = line_of(text, key).map_or_else(String::new, |line| format!("line {line}: "));
         return Err(format!("{line}{key}: {why}; no security setting is ignored").into());
     }
-    Ok(given)
+    Ok(flags)
 }
 
-fn take_all(given: &mut Given, options: Map<String, Value>) -> Result<(), Refusal> {
+fn take_all(flags: &mut FlagSet, options: Map<String, Value>) -> Result<(), ConfigError> {
     for (key, value) in options {
         let name = key.to_lowercase();
         match keys_of(&name) {
-            Some(keys) => take_object(given, &key, keys, value)?,
+            Some(keys) => take_object(flags, &key, keys, value)?,
             None if name == PATHS_FROM_FILE => {
                 let switch = value.as_bool();
-                given.has_paths_from_file =
-                    switch.ok_or_else(|| unfit(&key, &value, "true or false"))?;
+                flags.has_paths_from_file =
+                    switch.ok_or_else(|| wrong_type(&key, &value, "true or false"))?;
             }
-            None if name == SNAPSHOT_ENTRIES.0 => take(given, &key, SNAPSHOT_ENTRIES.1, &value)?,
-            None => take(given, &key, &name, &value)?,
+            None if name == SNAPSHOT_ENTRIES.0 => take(flags, &key, SNAPSHOT_ENTRIES.1, &value)?,
+            None => take(flags, &key, &name, &value)?,
         }
     }
     Ok(())
@@ -192,30 +192,35 @@ fn keys_of(path: &str) -> Option<Keys> {
     found.map(|(_, keys)| *keys)
 }
 
-fn take_object(given: &mut Given, object: &str, keys: Keys, value: Value) -> Result<(), Refusal> {
+fn take_object(
+    flags: &mut FlagSet,
+    object: &str,
+    keys: Keys,
+    value: Value,
+) -> Result<(), ConfigError> {
     let inner = match value {
         Value::Null => return Ok(()),
         Value::Object(inner) => inner,
         // The value may be a password.
-        _ => return Err(unfit(object, &"...".into(), "a map")),
+        _ => return Err(wrong_type(object, &"...".into(), "a map")),
     };
     for (key, value) in inner {
         let whole = format!("{object}.{key}");
         if let Some(keys) = keys_of(&whole) {
-            take_object(given, &whole, keys, value)?;
+            take_object(flags, &whole, keys, value)?;
             continue;
         }
         let key = key.to_lowercase();
         let name = keys
             .iter()
             .find(|(known, flag)| *known == key || *flag == key);
-        take(given, &whole, name.map_or("", |(_, flag)| flag), &value)?;
+        take(flags, &whole, name.map_or("", |(_, flag)| flag), &value)?;
     }
     Ok(())
 }
 
 /// Sets the flag `name` from the value of `key`.
-fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), Refusal> {
+fn take(flags: &mut FlagSet, key: &str, name: &str, value: &Value) -> Result<(), ConfigError> {
     let flag = TABLE
         .find(name)
         .filter(|_| name != VERSION && name != CONFIG_FILE);
@@ -224,12 +229,12 @@ fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), R
             // A missing space makes the value a part of the key.
             let key = key.split([':', '=']).next().unwrap_or_default();
             if concerns_security(key) && !value.is_null() && value != "" && key != UNUSED_BY_ETCD {
-                given
+                flags
                     .ignored_security
                     .push((key.to_owned(), "unknown or misplaced option"));
             }
             let warning = format!("unknown option {key:?} in the configuration file");
-            given.warnings.push(warning);
+            flags.warnings.push(warning);
             return Ok(());
         }
         Some(kind) if is_default(kind, name, value) => return Ok(()),
@@ -237,22 +242,22 @@ fn take(given: &mut Given, key: &str, name: &str, value: &Value) -> Result<(), R
             let hidden = is_secret_flag(name).then(|| Value::from("..."));
             let shown = hidden.as_ref().unwrap_or(value);
             let text =
-                as_flag(kind, value).ok_or_else(|| unfit(key, shown, expected_type(kind)))?;
+                as_flag(kind, value).ok_or_else(|| wrong_type(key, shown, expected_type(kind)))?;
             (kind, text)
         }
     };
-    if concerns_security(key) && given.text(name).is_some_and(|other| other != text) {
+    if concerns_security(key) && flags.text(name).is_some_and(|other| other != text) {
         if text.is_empty() {
             return Ok(());
         }
-        given.ignored_security.push((
+        flags.ignored_security.push((
             key.to_owned(),
             "another key gives this option another value",
         ));
     }
     // As in etcd, an empty list of URLs in a file means the default.
     if kind != Kind::Urls || !text.is_empty() {
-        given.take(name, &text, Origin::File)?;
+        flags.take(name, &text, Origin::File)?;
     }
     Ok(())
 }
@@ -284,7 +289,7 @@ fn as_flag(kind: Kind, value: &Value) -> Option<String> {
             Some(texts?.join(","))
         }
         (Kind::Switch, Value::Bool(on)) => Some(on.to_string()),
-        (Kind::Switch, Value::String(text)) => old_switch(text.trim()),
+        (Kind::Switch, Value::String(text)) => yaml_1_1_bool(text.trim()),
         (Kind::Unsigned | Kind::Integer, Value::Number(number)) => whole(number),
         (Kind::Duration, Value::Number(number)) => Some(format!("{}ns", whole(number)?)),
         _ => None,
@@ -299,7 +304,7 @@ fn whole(number: &Number) -> Option<String> {
 }
 
 /// Parses the booleans of YAML 1.1, which etcd accepts.
-fn old_switch(text: &str) -> Option<String> {
+fn yaml_1_1_bool(text: &str) -> Option<String> {
     match text.to_lowercase().as_str() {
         "yes" | "y" | "on" => Some("true".to_owned()),
         "no" | "n" | "off" => Some("false".to_owned()),
@@ -318,8 +323,8 @@ fn expected_type(kind: Kind) -> &'static str {
     }
 }
 
-fn unfit(key: &str, value: &Value, expected: &str) -> Refusal {
-    Refusal::Invalid(format!(
+fn wrong_type(key: &str, value: &Value, expected: &str) -> ConfigError {
+    ConfigError::Invalid(format!(
         "{key}: {value} has the wrong type; expected {expected}"
     ))
 }
@@ -330,7 +335,7 @@ mod tests {
 
     #[test]
     fn values_of_all_types_are_converted_to_flag_values() {
-        let given = parse(
+        let flags = parse(
             "name: m1\n\
              MAX-TXN-OPS: 9\n\
              quota-backend-bytes: -1\n\
@@ -351,10 +356,10 @@ mod tests {
             ("auto-compaction-retention", "1"),
             ("log-outputs", "stderr,/tmp/log"),
         ] {
-            assert_eq!(given.get(name), Some(text), "{name}");
+            assert_eq!(flags.get(name), Some(text), "{name}");
         }
-        assert_eq!(given.get("initial-cluster"), None);
-        assert_eq!(given.warnings.len(), 1, "pre-vote has no effect");
+        assert_eq!(flags.get("initial-cluster"), None);
+        assert_eq!(flags.warnings.len(), 1, "pre-vote has no effect");
     }
 
     #[test]
@@ -378,7 +383,7 @@ mod tests {
             utf_16(u16::to_le_bytes),
             utf_16(u16::to_be_bytes),
         ] {
-            let given = parse(&decode(&bytes).expect("text")).expect("taken");
+            let flags = parse(&decode(&bytes).expect("text")).expect("taken");
             for (name, value) in [
                 ("name", Some("7")),
                 ("quota-backend-bytes", Some("8589934592")),
@@ -389,7 +394,7 @@ mod tests {
                 ("watch-progress-notify-interval", Some("5s")),
                 ("corrupt-check-time", Some("60000000000ns")),
             ] {
-                assert_eq!(given.get(name), value, "{name}");
+                assert_eq!(flags.get(name), value, "{name}");
             }
         }
         assert_eq!(decode(b"name: \xe9"), None);
@@ -412,10 +417,10 @@ mod tests {
             ("1e17", "100000000000000000"),
         ] {
             let text = format!("quota-backend-bytes: {written}\ncorrupt-check-time: {written}");
-            let given = parse(&text).expect(written);
-            assert_eq!(given.get("quota-backend-bytes"), Some(number), "{written}");
+            let flags = parse(&text).expect(written);
+            assert_eq!(flags.get("quota-backend-bytes"), Some(number), "{written}");
             assert_eq!(
-                given.get("corrupt-check-time"),
+                flags.get("corrupt-check-time"),
                 Some(&*format!("{number}ns"))
             );
         }
@@ -435,8 +440,8 @@ mod tests {
         read(path).expect("not above the limit");
         std::fs::write(path, "#".repeat(MAX_FILE_BYTES + 1)).expect("written");
         for path in [path, "/dev/zero"] {
-            let sentence = format!("{path}: a configuration file may have at most 256 KiB");
-            assert_eq!(read(path).map(drop), Err(Refusal::Invalid(sentence)));
+            let message = format!("{path}: a configuration file may have at most 256 KiB");
+            assert_eq!(read(path).map(drop), Err(ConfigError::Invalid(message)));
         }
     }
 
@@ -466,8 +471,8 @@ mod tests {
             ("name:\u{a0}m1\nmax-txn-ops: 5", "no-break spaces"),
         ] {
             match parse(text) {
-                Err(Refusal::Invalid(sentence)) => {
-                    assert!(sentence.contains(key), "{text}: {sentence}");
+                Err(ConfigError::Invalid(message)) => {
+                    assert!(message.contains(key), "{text}: {message}");
                 }
                 other => panic!("{text}: {other:?}"),
             }
@@ -482,8 +487,8 @@ mod tests {
             ("peer", "crl-file", "peer-crl-file"),
             ("peer", "peer-cert-file", "peer-cert-file"),
         ] {
-            let given = parse(&format!("{port}-transport-security: {{{key}: a}}")).expect(key);
-            assert_eq!(given.get(flag), Some("a"));
+            let flags = parse(&format!("{port}-transport-security: {{{key}: a}}")).expect(key);
+            assert_eq!(flags.get(flag), Some("a"));
         }
         for (text, start) in [
             ("requireAuth: true", "line 1: requireAuth"),
@@ -518,10 +523,10 @@ mod tests {
                 "line 3: client",
             ),
         ] {
-            let Err(Refusal::Invalid(sentence)) = parse(text) else {
+            let Err(ConfigError::Invalid(message)) = parse(text) else {
                 panic!("{text} is accepted");
             };
-            assert!(sentence.starts_with(start), "{text}: {sentence}");
+            assert!(message.starts_with(start), "{text}: {message}");
         }
         parse("client-transport-security: {skip-client-san-verification: true, nope: null}")
             .expect("etcd's");

@@ -32,19 +32,19 @@ pub enum Effect {
 }
 
 /// Selects a field of the configuration.
-type Place = fn(&mut Config) -> &mut dyn Field;
+type Accessor = fn(&mut Config) -> &mut dyn Field;
 
 /// Where the type and the default of a flag come from.
 #[derive(Clone, Copy, Debug)]
 enum Value {
-    Field(Place),
+    Field(Accessor),
     Stated(Kind, &'static str),
     Derived(Kind, fn(&Config) -> String),
 }
 
 /// Declares a flag that sets a field. The field gives it its type and its default.
-pub const fn field(name: &'static str, place: Place, help: &'static str) -> Flag {
-    Flag::new(name, Value::Field(place), Effect::Configures(help))
+pub const fn field(name: &'static str, accessor: Accessor, help: &'static str) -> Flag {
+    Flag::new(name, Value::Field(accessor), Effect::Configures(help))
 }
 
 /// Declares a flag with a default that only the command line knows. An empty default is none.
@@ -104,7 +104,7 @@ impl Flag {
     /// The type of its value.
     pub fn kind(&self) -> Kind {
         match self.value {
-            Value::Field(place) => place(&mut Config::default()).kind(),
+            Value::Field(accessor) => accessor(&mut Config::default()).kind(),
             Value::Stated(kind, _) | Value::Derived(kind, _) => kind,
         }
     }
@@ -112,7 +112,7 @@ impl Flag {
     /// The default, as the help shows it. Empty if there is none.
     pub fn default_text(&self) -> String {
         match self.value {
-            Value::Field(place) => place(&mut Config::default()).text(),
+            Value::Field(accessor) => accessor(&mut Config::default()).text(),
             Value::Stated(_, default) => default.to_owned(),
             Value::Derived(_, default) => default(&Config::default()),
         }
@@ -121,7 +121,7 @@ impl Flag {
     /// The field of `config` that it sets, if it was declared with [`field`].
     pub fn field<'a>(&self, config: &'a mut Config) -> Option<&'a mut dyn Field> {
         match self.value {
-            Value::Field(place) => Some(place(config)),
+            Value::Field(accessor) => Some(accessor(config)),
             Value::Stated(..) | Value::Derived(..) => None,
         }
     }

@@ -130,14 +130,14 @@ impl Url {
                 Ok(ListenAddress::Unix(PathBuf::from(file)))
             };
         }
-        let unusable = || format!("expected IP in URL for binding ({self})");
-        let (host, port) = port_of(&self.authority).ok_or_else(unusable)?;
+        let to_error = || format!("expected IP in URL for binding ({self})");
+        let (host, port) = port_of(&self.authority).ok_or_else(to_error)?;
         let ip = match host {
             "localhost" => IpAddr::V4(Ipv4Addr::LOCALHOST),
             host => host
                 .trim_matches(['[', ']'])
                 .parse()
-                .map_err(|_| unusable())?,
+                .map_err(|_| to_error())?,
         };
         let port = port
             .parse()

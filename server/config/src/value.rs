@@ -36,10 +36,10 @@ pub enum Kind {
 pub fn check(kind: Kind, text: &str) -> Result<(), String> {
     match kind {
         Kind::Text | Kind::List | Kind::Ignored => Ok(()),
-        Kind::Choice(words) => match text.split(',').find(|word| !words.contains(word)) {
-            Some(word) => Err(format!(
-                "invalid value {word:?}; use one of {}",
-                words.join(", ")
+        Kind::Choice(choices) => match text.split(',').find(|choice| !choices.contains(choice)) {
+            Some(choice) => Err(format!(
+                "invalid value {choice:?}; use one of {}",
+                choices.join(", ")
             )),
             None => Ok(()),
         },

@@ -39,8 +39,8 @@ mod tests {
     #[test]
     fn brackets_are_limited() {
         for open in ["[", "{a: ", "[']',"] {
-            let refusal = parse(&open.repeat(1001)).expect_err(open);
-            assert_eq!(refusal, "more than 1000 opening brackets");
+            let error = parse(&open.repeat(1001)).expect_err(open);
+            assert_eq!(error, "more than 1000 opening brackets");
         }
     }
 }

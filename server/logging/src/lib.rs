@@ -21,13 +21,13 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
-pub use rate_limit::WarningRate;
+pub use rate_limit::WarningRateLimit;
 pub use rotation::DEFAULT_MEGABYTES;
 use rotation::{RotatingFile, Settings};
 
 /// The options of the log.
 #[derive(Debug)]
-pub struct Log<'a> {
+pub struct LogOptions<'a> {
     /// The level, in etcd's words.
     pub level: &'a str,
     /// `json` or `console`. The default is console on a terminal and json otherwise.
@@ -39,7 +39,7 @@ pub struct Log<'a> {
     pub rotation: Option<&'a str>,
 }
 
-impl Default for Log<'_> {
+impl Default for LogOptions<'_> {
     fn default() -> Self {
         Self {
             level: "info",
@@ -55,10 +55,10 @@ impl Default for Log<'_> {
 /// # Errors
 /// An unknown level or format, outputs that cannot be combined, or a log file that cannot be
 /// opened.
-pub fn start(log: &Log<'_>) -> Result<(), String> {
+pub fn start(log: &LogOptions<'_>) -> Result<(), String> {
     let level = level(log.level)?;
     let to_terminal = matches!(log.outputs, "default" | "stderr") && stderr().is_terminal();
-    let for_people = match log.format {
+    let is_console = match log.format {
         Some("json") => false,
         Some("console") => true,
         None => to_terminal,
@@ -72,7 +72,7 @@ pub fn start(log: &Log<'_>) -> Result<(), String> {
     let rotation = rotation.transpose()?;
     let layers = outputs
         .into_iter()
-        .map(|output| layer(output, rotation.as_ref(), for_people, to_terminal))
+        .map(|output| layer(output, rotation.as_ref(), is_console, to_terminal))
         .collect::<Result<Vec<_>, _>>()?;
     // At INFO, openraft logs internal details. At WARN, it logs every failed heartbeat to a member
     // that is down. At ERROR, it logs what finds it stopped in a clean stop, and failures that the member logs too.
@@ -84,7 +84,7 @@ pub fn start(log: &Log<'_>) -> Result<(), String> {
     let filter = Targets::new()
         .with_default(level)
         .with_target("openraft", library);
-    let rate = WarningRate::start();
+    let rate = WarningRateLimit::start();
     let rate = rate.map_err(|error| format!("cannot start a thread for the log: {error}"))?;
     tracing_subscriber::registry()
         .with(layers)
@@ -123,7 +123,7 @@ fn rotation(outputs: &[&str], json: &str) -> Result<Settings, String> {
 fn layer(
     output: &str,
     rotation: Option<&Settings>,
-    for_people: bool,
+    is_console: bool,
     colours: bool,
 ) -> Result<Box<dyn Layer<Registry> + Send + Sync>, String> {
     let writer = match output {
@@ -137,18 +137,18 @@ fn layer(
             };
         }
         path => {
-            let unusable = |error| format!("cannot open the log file {path}: {error}");
+            let to_error = |error| format!("cannot open the log file {path}: {error}");
             if let Some(settings) = rotation {
                 let file = RotatingFile::open(Path::new(path), settings.clone());
-                BoxMakeWriter::new(Mutex::new(file.map_err(unusable)?))
+                BoxMakeWriter::new(Mutex::new(file.map_err(to_error)?))
             } else {
                 let file = rotation::append_to(Path::new(path));
-                BoxMakeWriter::new(Mutex::new(file.map_err(unusable)?))
+                BoxMakeWriter::new(Mutex::new(file.map_err(to_error)?))
             }
         }
     };
     let layer = tracing_subscriber::fmt::layer().with_writer(writer);
-    Ok(if for_people {
+    Ok(if is_console {
         layer.with_ansi(colours).with_target(false).boxed()
     } else {
         layer.with_ansi(false).event_format(Zap).boxed()
@@ -251,49 +251,49 @@ mod tests {
 
     #[test]
     fn errors_for_invalid_options_give_the_reason() {
-        let usual = Log::default;
+        let defaults = LogOptions::default;
         for (log, part) in [
             (
-                Log {
+                LogOptions {
                     level: "loud",
-                    ..usual()
+                    ..defaults()
                 },
                 "debug",
             ),
             (
-                Log {
+                LogOptions {
                     format: Some("xml"),
-                    ..usual()
+                    ..defaults()
                 },
                 "json",
             ),
             (
-                Log {
+                LogOptions {
                     outputs: "default,a.log",
-                    ..usual()
+                    ..defaults()
                 },
                 "multi logoutput",
             ),
             (
-                Log {
+                LogOptions {
                     rotation: Some("{}"),
-                    ..usual()
+                    ..defaults()
                 },
                 "a single file path",
             ),
             (
-                Log {
+                LogOptions {
                     outputs: "a.log,b.log",
                     rotation: Some("{}"),
-                    ..usual()
+                    ..defaults()
                 },
                 "a single file path",
             ),
             (
-                Log {
+                LogOptions {
                     outputs: "stdout,a.log",
                     rotation: Some("{"),
-                    ..usual()
+                    ..defaults()
                 },
                 "improperly formatted",
             ),

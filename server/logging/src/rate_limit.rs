@@ -19,15 +19,15 @@ const PERIOD: Duration = Duration::from_secs(10);
 /// Counts the lines of each message in the current period. It is a layer and not a layer's `Filter`: with one of those,
 /// tracing-subscriber keeps a stale verdict after a refused line.
 #[derive(Clone, Default)]
-pub struct WarningRate(Arc<Mutex<HashMap<String, u64>>>);
+pub struct WarningRateLimit(Arc<Mutex<HashMap<String, u64>>>);
 
-impl WarningRate {
+impl WarningRateLimit {
     /// Starts the thread that resets the counts after each period. Like the log, it lasts as long as the process.
     ///
     /// # Errors
     /// The thread could not be started.
-    pub fn start() -> io::Result<WarningRate> {
-        let rate = WarningRate::default();
+    pub fn start() -> io::Result<WarningRateLimit> {
+        let rate = WarningRateLimit::default();
         let counted = rate.clone();
         let periods = move || {
             loop {
@@ -55,7 +55,7 @@ impl WarningRate {
     }
 }
 
-impl<S: Subscriber> Layer<S> for WarningRate {
+impl<S: Subscriber> Layer<S> for WarningRateLimit {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         if *event.metadata().level() > Level::WARN {
             return true;

@@ -50,9 +50,9 @@ impl Settings {
     /// # Errors
     /// etcd's message.
     pub fn parse(json: &str) -> Result<Self, String> {
-        let given: BTreeMap<String, Value> = serde_json::from_str(json)
+        let configured: BTreeMap<String, Value> = serde_json::from_str(json)
             .map_err(|error| format!("improperly formatted log rotation config: {error}"))?;
-        let lower = given
+        let lower = configured
             .into_iter()
             .map(|(name, value)| (name.to_lowercase(), value));
         serde_json::from_value(lower.collect())
@@ -62,7 +62,7 @@ impl Settings {
     fn limit_bytes(&self) -> u64 {
         let megabytes = match self.maxsize {
             0 => DEFAULT_MEGABYTES,
-            given => given,
+            configured => configured,
         };
         u64::from(megabytes) * MEGABYTE
     }
@@ -96,13 +96,13 @@ impl RotatingFile {
         let size_bytes = file.metadata()?.len();
         // One message is enough for all rotations that happen while the thread works.
         let (rotated, wakes) = sync_channel(1);
-        let (tidied, kept) = (path.to_owned(), settings.clone());
+        let (log_path, kept) = (path.to_owned(), settings.clone());
         thread::Builder::new()
             .name("log-files".to_owned())
             .spawn(move || {
                 while wakes.recv().is_ok() {
                     // The error cannot be logged here. The next rotation tries again.
-                    let _ = tidy(&tidied, &kept);
+                    let _ = prune_and_compress(&log_path, &kept);
                 }
             })?;
         let mut opened = Self {
@@ -196,7 +196,7 @@ fn old_files(path: &Path) -> io::Result<Vec<(NaiveDateTime, PathBuf)>> {
 }
 
 /// Removes and compresses old files according to the settings.
-fn tidy(path: &Path, settings: &Settings) -> io::Result<()> {
+fn prune_and_compress(path: &Path, settings: &Settings) -> io::Result<()> {
     let age = TimeDelta::try_days(settings.maxage.into()).unwrap_or(TimeDelta::MAX);
     let oldest = settings.now().checked_sub_signed(age);
     for (index, (time, old)) in old_files(path)?.into_iter().enumerate() {
@@ -306,7 +306,7 @@ mod tests {
         ] {
             fs::write(file, text).expect("written");
         }
-        tidy(&path, &kept).expect("tidied");
+        prune_and_compress(&path, &kept).expect("tidied");
         let files = names(directory.path());
         let yesterday = compressed(&days(1));
         let name = yesterday.file_name().expect("a name").to_string_lossy();

@@ -27,7 +27,7 @@ pub async fn supervise(
     let stop = tokio::select! {
         signal = signals.next_signal() => Ok(Some(signal)),
         ended = ended(&mut program) => ended.map(|_| None).map_err(Error::Io),
-        refusal = registrar.keep() => Err(Error::Cluster(refusal)),
+        rejection = registrar.keep_registered() => Err(Error::Cluster(rejection)),
     };
     if let Ok(Some(_)) = stop {
         // Only a second Ctrl-C shortens the wait, because `timeout` and others send SIGTERM twice.
@@ -54,7 +54,7 @@ pub async fn supervise(
         None => Ok(ExitStatus::default()),
     };
     tokio::select! {
-        () = registrar.leave() => {}
+        () = registrar.shutdown() => {}
         () = signals.interrupted() => {}
     }
     stop?;

@@ -49,16 +49,16 @@ impl Registrar {
     }
 
     /// Makes the notices name the service too, because the process has other addresses.
-    pub(super) fn among_others(mut self) -> Registrar {
+    pub(super) fn with_service_in_name(mut self) -> Registrar {
         self.name = format!("{} of {}", self.name, self.service());
         self
     }
 
     /// Keeps the address registered. Returns only if the cluster refuses it.
-    pub(super) async fn keep(&mut self) -> Error {
+    pub(super) async fn keep_registered(&mut self) -> Error {
         match self.register().await {
             Ok(()) => self.report().await,
-            Err(refusal) => refusal,
+            Err(rejection) => rejection,
         }
     }
 
@@ -67,7 +67,7 @@ impl Registrar {
     /// # Errors
     /// The cluster refuses it.
     pub(super) async fn register(&mut self) -> Result<(), Error> {
-        self.registration = Some(self.register_patiently().await?);
+        self.registration = Some(self.register_with_retry().await?);
         Ok(())
     }
 
@@ -119,7 +119,7 @@ impl Registrar {
         String::from_utf8_lossy(&self.register.service).into_owned()
     }
 
-    async fn register_patiently(&self) -> Result<Registration, Error> {
+    async fn register_with_retry(&self) -> Result<Registration, Error> {
         let mut reported = None;
         loop {
             let register = self.register.clone();
@@ -128,7 +128,7 @@ impl Registrar {
                 None => self.client.register_with(register).await,
             };
             let error = match registered {
-                Err(error) if !is_refusal(&error) => error,
+                Err(error) if !is_rejection(&error) => error,
                 decided => return decided,
             };
             if reported.replace(error.kind) != Some(error.kind) {
@@ -167,7 +167,7 @@ impl Registrar {
     }
 
     /// Withdraws the address if that is still to do, and ends the lease.
-    pub(super) async fn leave(&mut self) {
+    pub(super) async fn shutdown(&mut self) {
         self.withdraw().await;
         if !self.is_abandoned {
             // A lease that cannot be revoked expires.
@@ -200,12 +200,12 @@ impl Registrar {
 }
 
 /// Whether the error needs another command line, or another user's action, and not just time.
-fn is_refusal(error: &Error) -> bool {
-    let refusals = [
+fn is_rejection(error: &Error) -> bool {
+    let rejections = [
         Kind::InvalidArgument,
         Kind::PermissionDenied,
         Kind::TooLarge,
         Kind::Unauthenticated,
     ];
-    refusals.contains(&error.kind) && !error.retryable
+    rejections.contains(&error.kind) && !error.retryable
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 /// Why callers probably cannot reach an address.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Objection {
+pub struct AddressProblem {
     /// What follows the address in a sentence.
     pub why: &'static str,
     /// No caller can use it. Other addresses may have a meaning that only the callers know.
@@ -18,7 +18,7 @@ pub struct Objection {
 
 /// Checks that callers can reach an address.
 /// People often give the address on which the program listens, or build one from a variable that is not set.
-pub fn judge_address(address: &str) -> Result<(), Objection> {
+pub fn validate_address(address: &str) -> Result<(), AddressProblem> {
     let Err(bad) = address.parse::<Location>() else {
         return Ok(());
     };
@@ -33,7 +33,7 @@ pub fn judge_address(address: &str) -> Result<(), Objection> {
         _ => "has a host that is neither a name nor an IP address",
     };
     let is_certain = bad == BadAddress::Port;
-    Err(Objection { why, is_certain })
+    Err(AddressProblem { why, is_certain })
 }
 
 /// Parses the name of a service.
@@ -63,7 +63,7 @@ pub fn script(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Checks metadata. Resolvers ignore a weight or zone of the wrong type, so the mistake must show here.
+/// Checks metadata. Resolvers ignore a weight or zone of the wrong type, so the error must show here.
 pub fn metadata(metadata: Value) -> Result<Value, &'static str> {
     let is_weight = |weight: &Value| weight.as_f64().is_some_and(|weight| weight >= 0.0);
     if !metadata.get("weight").is_none_or(is_weight) {
@@ -112,7 +112,7 @@ mod tests {
         for (addresses, expected) in [(good, None), (doubtful, Some(false)), (useless, Some(true))]
         {
             for address in addresses.split(' ') {
-                let found = judge_address(address).err().map(|it| it.is_certain);
+                let found = validate_address(address).err().map(|it| it.is_certain);
                 assert_eq!(found, expected, "{address}");
             }
         }

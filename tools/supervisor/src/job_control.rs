@@ -40,7 +40,7 @@ impl Terminal {
             let kind = output.and_then(|it| it.metadata()).map(|it| it.file_type());
             kind.is_ok_and(|kind| kind.is_fifo() || kind.is_socket())
         };
-        self.is_with(getpgrp())
+        self.is_foreground(getpgrp())
             && io::stdin().is_terminal()
             && !is_piped(&io::stdout())
             && !is_piped(&io::stderr())
@@ -48,7 +48,7 @@ impl Terminal {
     }
 
     /// Makes `command`, which gets a process group of its own, take the foreground before it runs.
-    pub(super) fn lend_at_start(&self, command: &mut Command) {
+    pub(super) fn give_at_start(&self, command: &mut Command) {
         let terminal = self.0.as_raw_fd();
         let take_foreground = move || {
             set_action(Signal::TTOU, libc::SIG_IGN);
@@ -68,22 +68,22 @@ impl Terminal {
     }
 
     /// Whether `group` is the foreground group.
-    pub(super) fn is_with(&self, group: Pid) -> bool {
+    pub(super) fn is_foreground(&self, group: Pid) -> bool {
         self.foreground() == Some(group.as_raw_pid())
     }
 
     /// Gives the foreground to `group`. Returns false while this process is itself in the background.
-    pub(super) fn lend_to(&self, group: Pid) -> bool {
-        if self.is_with(getpgrp()) {
+    pub(super) fn give_to(&self, group: Pid) -> bool {
+        if self.is_foreground(getpgrp()) {
             self.set_foreground(group);
         }
         // After a hangup the program must continue, to get the error.
-        self.is_with(group) || self.foreground().is_none()
+        self.is_foreground(group) || self.foreground().is_none()
     }
 
     /// Takes the foreground back if `group` has it.
     pub(super) fn take_from(&self, group: Pid) {
-        if self.is_with(group) {
+        if self.is_foreground(group) {
             self.set_foreground(getpgrp());
             // The terminal has suspended the commands of this pipeline that used it meanwhile.
             let _ = kill_current_process_group(Signal::CONT);

@@ -93,7 +93,7 @@ pub async fn run_while_held(
     signals: &mut StopSignals,
     notify: fn(&str),
 ) -> Result<RunResult, Error> {
-    let mut program = Supervisor::start(command, Role::Work { grace }, notify)?;
+    let mut program = Supervisor::start(command, Role::Job { grace }, notify)?;
     let status = tokio::select! {
         biased;
         loss = guard.lost() => Err(loss),

@@ -19,14 +19,14 @@ use tokio::time::{sleep, timeout};
 use crate::signals::StopSignals;
 
 /// How much of the output is kept for the client, which records the last 4 KiB.
-const KEPT_BYTES: usize = 8192;
+const TAIL_BYTES: usize = 8192;
 
 /// How long other processes may still write to the pipes after the program has ended.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Forwards a child process's stdout and stderr, each on its own thread.
 pub struct ProgramOutput {
-    kept: Arc<Mutex<Vec<u8>>>,
+    tail: Arc<Mutex<Vec<u8>>>,
     /// Closing it tells the threads to end after the bytes that are in the pipes.
     stop: PipeWriter,
     /// Each thread sends its failure, if any, and closes its sender when it ends.
@@ -39,7 +39,7 @@ impl ProgramOutput {
     /// # Errors
     /// The pipes could not be created.
     pub fn of(command: &mut Command) -> io::Result<ProgramOutput> {
-        let kept: Arc<Mutex<Vec<u8>>> = Arc::default();
+        let tail: Arc<Mutex<Vec<u8>>> = Arc::default();
         let (stopped, stop) = io::pipe()?;
         let (failed, failures) = mpsc::channel(1);
         let pipe_to = |to: BorrowedFd<'_>| {
@@ -47,7 +47,7 @@ impl ProgramOutput {
             let (stopped, failed) = (stopped.try_clone()?, failed.clone());
             let mut tee = Tee {
                 to: to.try_clone_to_owned()?.into(),
-                kept: kept.clone(),
+                tail: tail.clone(),
                 failure: None,
             };
             thread::spawn(move || {
@@ -63,7 +63,7 @@ impl ProgramOutput {
         command.stdout(pipe_to(io::stdout().as_fd())?);
         command.stderr(pipe_to(io::stderr().as_fd())?);
         Ok(ProgramOutput {
-            kept,
+            tail,
             stop,
             failures,
         })
@@ -96,8 +96,8 @@ impl ProgramOutput {
                 () = must_stop => failure = Some(ErrorKind::Interrupted.into()),
             }
         }
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        (std::mem::take(&mut kept), failure)
+        let mut tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
+        (std::mem::take(&mut tail), failure)
     }
 }
 
@@ -119,18 +119,18 @@ fn copy(from: PipeReader, to: &mut impl Write, stopped: &PipeReader) -> io::Resu
 /// Writes to `to` and keeps the end of what was written.
 struct Tee {
     to: File,
-    kept: Arc<Mutex<Vec<u8>>>,
+    tail: Arc<Mutex<Vec<u8>>>,
     /// A failed write that does not stop the program, such as one to a full disk.
     failure: Option<io::Error>,
 }
 
 impl Write for Tee {
     fn write(&mut self, part: &[u8]) -> io::Result<usize> {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.extend_from_slice(part);
-        let excess = kept.len().saturating_sub(KEPT_BYTES);
-        kept.drain(..excess);
-        drop(kept);
+        let mut tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
+        tail.extend_from_slice(part);
+        let excess = tail.len().saturating_sub(TAIL_BYTES);
+        tail.drain(..excess);
+        drop(tail);
         match write_all(&self.to, part) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Err(error),
             Err(error) => self.failure = Some(error),

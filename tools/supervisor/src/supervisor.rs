@@ -16,7 +16,7 @@ use super::groups::Groups;
 use super::health_command;
 use super::job_control::{self, Terminal};
 use super::signals::{ProgramSignals, StopSignals};
-use super::watchdog::{GROUP_POLL_INTERVAL, Watchdog, Witness};
+use super::watchdog::{GROUP_POLL_INTERVAL, Sentinel, Watchdog};
 
 /// How long the rest of the group may take to end by itself, such as a `tee` of the output, or to leave the group as a
 /// daemon. It is also the longest wait after SIGKILL, because a zombie that nothing reaps stays in its group.
@@ -32,7 +32,7 @@ const FOREGROUND_POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy)]
 pub enum Role {
     /// A script or a batch job, whose commands must stop together.
-    Work {
+    Job {
         /// The time that they have to do so if this process is killed.
         grace: Duration,
     },
@@ -43,7 +43,7 @@ pub enum Role {
 impl Role {
     fn is_for_group(self, signal: Signal) -> bool {
         match self {
-            Role::Work { .. } => [
+            Role::Job { .. } => [
                 Signal::INT,
                 Signal::TERM,
                 Signal::HUP,
@@ -57,7 +57,7 @@ impl Role {
 
     fn grace(self) -> Duration {
         match self {
-            Role::Work { grace } => grace,
+            Role::Job { grace } => grace,
             Role::Server => LEFTOVER_GRACE,
         }
     }
@@ -78,7 +78,7 @@ pub struct Supervisor {
     terminal: Option<Terminal>,
     watchdog: Option<Watchdog>,
     /// Set while the program has the terminal from its start.
-    witness: Option<Witness>,
+    sentinel: Option<Sentinel>,
     was_asked_to_stop: bool,
     group_has_sigterm: bool,
     /// SIGTSTP was passed on, and this process follows when the program is suspended.
@@ -110,12 +110,10 @@ impl Supervisor {
         }
         let watchdog = watchdog.ok();
         // A server must not get Ctrl-C before it is drained.
-        let is_work = matches!(role, Role::Work { .. });
-        let lent = terminal
-            .as_ref()
-            .filter(|it| is_work && it.is_interactive());
-        if let Some(terminal) = lent {
-            terminal.lend_at_start(&mut command);
+        let is_job = matches!(role, Role::Job { .. });
+        let foreground = terminal.as_ref().filter(|it| is_job && it.is_interactive());
+        if let Some(terminal) = foreground {
+            terminal.give_at_start(&mut command);
         }
         let child = match command.process_group(0).spawn() {
             Ok(child) => child,
@@ -123,7 +121,7 @@ impl Supervisor {
                 if let Some(watchdog) = watchdog {
                     watchdog.dismiss();
                 }
-                if let Some(terminal) = lent {
+                if let Some(terminal) = foreground {
                     terminal.take_after_failure();
                 }
                 return Err(Error::Spawn(command.get_program().into(), error));
@@ -133,11 +131,11 @@ impl Supervisor {
         let pid = Pid::from_child(&child);
         Ok(Supervisor {
             pid,
-            groups: match is_work {
+            groups: match is_job {
                 true => Groups::with_descendants(pid, watchdog.as_ref().map(Watchdog::pid)),
                 false => Groups::only(pid),
             },
-            witness: lent.and_then(|_| Witness::join(pid).ok()),
+            sentinel: foreground.and_then(|_| Sentinel::join(pid).ok()),
             role,
             notify,
             status: None,
@@ -160,14 +158,14 @@ impl Supervisor {
         loop {
             let reaped = self.reap();
             if let Some(status) = self.status {
-                self.dismiss_witness();
+                self.dismiss_sentinel();
                 return Ok(status);
             }
             reaped?;
             tokio::select! {
                 _ = self.children.recv() => {}
                 signal = self.signals.next() => self.pass_on(signal),
-                () = sleep(FOREGROUND_POLL_INTERVAL), if self.waits_for_terminal => self.lend_terminal(),
+                () = sleep(FOREGROUND_POLL_INTERVAL), if self.waits_for_terminal => self.give_terminal(),
             }
         }
     }
@@ -185,14 +183,14 @@ impl Supervisor {
             }
         };
         self.stop_leftovers(signals).await;
-        self.leave();
+        self.end_supervision();
         Ok(status)
     }
 
     /// Sends a signal that asks the program to stop.
     pub fn ask_to_stop(&mut self, signal: Signal) {
         self.was_asked_to_stop = true;
-        self.dismiss_witness();
+        self.dismiss_sentinel();
         self.send(signal);
         // A suspended program would not react.
         self.send_to_group(Signal::CONT);
@@ -207,7 +205,7 @@ impl Supervisor {
     pub(super) fn begin_grace(&mut self) {
         self.ask_to_stop(Signal::TERM);
         if let Some(watchdog) = &mut self.watchdog {
-            watchdog.withdraw_grace();
+            watchdog.cancel_grace();
         }
     }
 
@@ -224,16 +222,16 @@ impl Supervisor {
             }
         };
         let _ = timeout(LINGER, killed).await;
-        self.leave();
+        self.end_supervision();
     }
 
     /// A script may end without stopping what it has started, and a server may crash and leave its workers.
     async fn stop_leftovers(&mut self, signals: &mut StopSignals) {
-        let patience = match self.was_asked_to_stop {
+        let linger = match self.was_asked_to_stop {
             true => Duration::ZERO,
             false => LINGER,
         };
-        if timeout(patience, self.group_ended()).await.is_ok() {
+        if timeout(linger, self.group_ended()).await.is_ok() {
             return;
         }
         if !self.group_has_sigterm {
@@ -265,7 +263,7 @@ impl Supervisor {
     }
 
     /// Ends the supervision of a group that has ended.
-    fn leave(&mut self) {
+    fn end_supervision(&mut self) {
         if let Some(watchdog) = self.watchdog.take() {
             watchdog.dismiss();
         }
@@ -281,8 +279,8 @@ impl Supervisor {
                 // Once a process has been reaped, its id may belong to another one.
                 (false, false) => {
                     drop(self.watchdog.take_if(|it| it.pid() == pid));
-                    if self.witness.take_if(|it| it.pid() == pid).is_some() {
-                        self.follow_witness(status.terminating_signal());
+                    if self.sentinel.take_if(|it| it.pid() == pid).is_some() {
+                        self.follow_sentinel(status.terminating_signal());
                     }
                     health_command::record(pid, status);
                 }
@@ -292,16 +290,16 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Call it before the group gets a signal that would kill the witness.
-    fn dismiss_witness(&mut self) {
-        if let Some(witness) = self.witness.take() {
-            self.follow_witness(witness.dismiss());
+    /// Call it before the group gets a signal that would kill the sentinel.
+    fn dismiss_sentinel(&mut self) {
+        if let Some(sentinel) = self.sentinel.take() {
+            self.follow_sentinel(sentinel.dismiss());
         }
     }
 
-    /// The witness was killed by `signal`. If that came from the terminal, the caller of this command must get it too.
-    fn follow_witness(&mut self, signal: Option<i32>) {
-        // Without a witness, only this process can notice the next Ctrl-C.
+    /// The sentinel was killed by `signal`. If that came from the terminal, the caller of this command must get it too.
+    fn follow_sentinel(&mut self, signal: Option<i32>) {
+        // Without a sentinel, only this process can notice the next Ctrl-C.
         self.take_terminal();
         if let Some(signal) = job_control::TERMINAL_SIGNALS
             .into_iter()
@@ -326,7 +324,7 @@ impl Supervisor {
             self.take_terminal();
         } else {
             if signal == Signal::QUIT || signal == Signal::HUP {
-                self.dismiss_witness();
+                self.dismiss_sentinel();
             }
             self.send(signal);
         }
@@ -334,9 +332,9 @@ impl Supervisor {
 
     fn follow_suspension(&mut self, status: WaitStatus) {
         let terminal = self.terminal.as_ref();
-        let has_terminal = terminal.is_some_and(|terminal| terminal.is_with(self.pid));
+        let has_terminal = terminal.is_some_and(|terminal| terminal.is_foreground(self.pid));
         if let Some(libc::SIGTTIN | libc::SIGTTOU) = status.stopping_signal() {
-            self.lend_terminal();
+            self.give_terminal();
         } else if self.is_suspending || has_terminal {
             // Ctrl-Z has reached only the group that had the terminal.
             self.suspend(has_terminal);
@@ -349,25 +347,25 @@ impl Supervisor {
         self.send_to_group(Signal::STOP);
         self.take_terminal();
         job_control::suspend(whole_job);
-        if let (Some(terminal), Some(_)) = (&self.terminal, &self.witness) {
-            terminal.lend_to(self.pid);
+        if let (Some(terminal), Some(_)) = (&self.terminal, &self.sentinel) {
+            terminal.give_to(self.pid);
         }
         self.send_to_group(Signal::CONT);
     }
 
-    fn lend_terminal(&mut self) {
+    fn give_terminal(&mut self) {
         let Some(terminal) = &self.terminal else {
             return;
         };
-        let is_lent = terminal.lend_to(self.pid);
-        if is_lent {
+        let has_terminal = terminal.give_to(self.pid);
+        if has_terminal {
             self.send_to_group(Signal::CONT);
         } else if !self.waits_for_terminal {
             (self.notify)(
                 "the program waits for the terminal; bring this command to the foreground",
             );
         }
-        self.waits_for_terminal = !is_lent;
+        self.waits_for_terminal = !has_terminal;
     }
 
     fn take_terminal(&self) {

@@ -2,7 +2,7 @@
 //! a pipe that only the command keeps open, so the end of the pipe is the end of the command. The pipe carries the
 //! id of the group, and a further byte once the group's time to stop has begun.
 //!
-//! Without arguments, the same binary is a [`Witness`].
+//! Without arguments, the same binary is a [`Sentinel`].
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -28,8 +28,8 @@ pub const WATCHDOG_NAME: &str = "program-watchdog";
 /// How often to look whether a process group has ended. No signal reports that.
 pub(super) const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long a dismissed witness may take to exit. It needs only to be scheduled, and the supervisor blocks meanwhile.
-const WITNESS_EXIT_LIMIT: Duration = Duration::from_millis(500);
+/// How long a dismissed sentinel may take to exit. It needs only to be scheduled, and the supervisor blocks meanwhile.
+const SENTINEL_EXIT_LIMIT: Duration = Duration::from_millis(500);
 
 /// A running watchdog. Dropping it without [`Watchdog::dismiss`] makes it stop the group.
 pub(super) struct Watchdog(Child);
@@ -63,7 +63,7 @@ impl Watchdog {
     }
 
     /// Tells it that the group's time to stop has begun, so that it grants no more.
-    pub(super) fn withdraw_grace(&mut self) {
+    pub(super) fn cancel_grace(&mut self) {
         if let Some(pipe) = &mut self.0.stdin {
             // This fails only if the watchdog was killed.
             let _ = pipe.write_all(b"!");
@@ -78,15 +78,15 @@ impl Watchdog {
     }
 }
 
-/// An idle process in a group that has the terminal. Ctrl-C reaches only that group, and kills the witness, which is how
+/// An idle process in a group that has the terminal. Ctrl-C reaches only that group, and kills the sentinel, which is how
 /// the supervisor learns of it whatever the command does with the signal. It survives a SIGINT, SIGQUIT or SIGHUP that a
 /// process sends to the group, as `timeout` does.
-pub(super) struct Witness(Child);
+pub(super) struct Sentinel(Child);
 
-impl Witness {
-    pub(super) fn join(group: Pid) -> io::Result<Witness> {
+impl Sentinel {
+    pub(super) fn join(group: Pid) -> io::Result<Sentinel> {
         let mut command = own_binary()?;
-        // The signals stay pending until the witness can check their sender.
+        // The signals stay pending until the sentinel can check their sender.
         let block_signals = || {
             job_control::mask_terminal_signals(libc::SIG_BLOCK);
             Ok(())
@@ -94,7 +94,7 @@ impl Witness {
         // SAFETY: between fork and exec, `block_signals` only makes calls that are async-signal-safe.
         unsafe { command.pre_exec(block_signals) };
         let child = command.process_group(group.as_raw_pid()).spawn()?;
-        Ok(Witness(child))
+        Ok(Sentinel(child))
     }
 
     pub(super) fn pid(&self) -> Pid {
@@ -103,11 +103,11 @@ impl Witness {
 
     /// Stops it, and returns the signal that killed it, if any.
     pub(super) fn dismiss(mut self) -> Option<i32> {
-        // SIGKILL would overtake a Ctrl-C that the witness has not handled yet. The end of its input does not.
+        // SIGKILL would overtake a Ctrl-C that the sentinel has not handled yet. The end of its input does not.
         drop(self.0.stdin.take());
         let _ = kill_process(self.pid(), Signal::CONT);
         let began = Instant::now();
-        while began.elapsed() < WITNESS_EXIT_LIMIT {
+        while began.elapsed() < SENTINEL_EXIT_LIMIT {
             if let Some(status) = self.0.try_wait().ok()? {
                 return status.signal();
             }
@@ -154,8 +154,8 @@ pub fn run_watchdog(args: &[OsString]) -> ExitCode {
         return ExitCode::FAILURE;
     };
     let mut groups = Groups::with_descendants(group, None);
-    let withdrawals = io::stdin().read_to_end(&mut Vec::new());
-    if matches!(withdrawals, Ok(0)) {
+    let cancellations = io::stdin().read_to_end(&mut Vec::new());
+    if matches!(cancellations, Ok(0)) {
         let began = Instant::now();
         let _readers = [libc::STDOUT_FILENO, libc::STDERR_FILENO].map(|fd| keep_open(group, fd));
         groups.signal(Signal::TERM);

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use keystead_proto::top::LoadResponse;
 
-use super::members::Member;
 use crate::sample::{ClientRates, PathRates, Sample};
 
 /// The sort order of the clients.
@@ -20,11 +19,11 @@ pub enum Order {
     Leases,
 }
 
-/// Returns the sample without its space.
-pub(super) fn add_up(loads: &[(&Member, LoadResponse)], order: Order) -> Sample {
+/// Takes the name and the response of each member. Returns the sample without its space.
+pub(super) fn aggregate(loads: &[(&str, &LoadResponse)], order: Order) -> Sample {
     let mut clients = BTreeMap::<_, ClientRates>::new();
     let mut paths = BTreeMap::<_, PathRates>::new();
-    for (member, load) in loads {
+    for &(member, load) in loads {
         let rate = |count: u64| count as f64 * 1000.0 / load.window_ms.max(1) as f64;
         for client in &load.clients {
             let name = (&client.host, client.port, &client.user, &client.program);
@@ -35,7 +34,7 @@ pub(super) fn add_up(loads: &[(&Member, LoadResponse)], order: Order) -> Sample 
                 program: client.program.clone(),
                 ..ClientRates::default()
             });
-            sum.members.push(member.name.clone());
+            sum.members.push(member.to_owned());
             sum.connections += client.connections;
             sum.calls += rate(client.calls);
             sum.errors += rate(client.errors);
@@ -64,7 +63,7 @@ pub(super) fn add_up(loads: &[(&Member, LoadResponse)], order: Order) -> Sample 
         _ => path.reads + path.writes,
     };
     Sample {
-        members: loads.iter().map(|(it, _)| it.name.clone()).collect(),
+        members: loads.iter().map(|&(name, _)| name.to_owned()).collect(),
         clients: descending(clients.into_values(), of_client),
         paths: descending(paths.into_values(), of_path),
         ..Sample::default()
@@ -75,4 +74,62 @@ fn descending<T>(items: impl Iterator<Item = T>, measure: impl Fn(&T) -> f64) ->
     let mut items = Vec::from_iter(items);
     items.sort_by(|a, b| measure(b).total_cmp(&measure(a)));
     items
+}
+
+#[cfg(test)]
+mod tests {
+    use keystead_proto::top::{ClientLoad, PathLoad};
+    use serde_json::Value;
+
+    use super::*;
+
+    fn list(json: &Value) -> impl Iterator<Item = &Value> {
+        json.as_array().into_iter().flatten()
+    }
+
+    fn response(json: &Value) -> LoadResponse {
+        let count = |json: &Value| json.as_u64().unwrap_or(0);
+        let text = |json: &Value| json.as_str().unwrap_or_default().to_owned();
+        let clients = list(&json["clients"]).map(|it| ClientLoad {
+            user: text(&it["user"]),
+            calls: count(&it["calls"]),
+            watches: count(&it["watches"]),
+            granted_leases: count(&it["granted_leases"]),
+            renewed_leases: count(&it["renewed_leases"]),
+            ..ClientLoad::default()
+        });
+        let paths = list(&json["paths"]).map(|it| PathLoad {
+            path: text(&it["path"]).into(),
+            reads: count(&it["reads"]),
+            writes: count(&it["writes"]),
+            ..PathLoad::default()
+        });
+        LoadResponse {
+            window_ms: count(&json["window_ms"]),
+            clients: clients.collect(),
+            paths: paths.collect(),
+            ..LoadResponse::default()
+        }
+    }
+
+    /// The web UI runs the same cases.
+    #[test]
+    fn counts_are_added_up_each_over_the_window_of_its_member() {
+        let table = include_str!("../tests/load.json");
+        for case in serde_json::from_str::<Vec<Value>>(table).expect("the table is JSON") {
+            let responses = Vec::from_iter(list(&case["members"]).map(response));
+            let loads = Vec::from_iter(["m1", "m2"].into_iter().zip(&responses));
+            let sample = aggregate(&loads, Order::Calls);
+            let clients = sample.clients.iter().map(|it| {
+                let (members, leases) = (it.members.join(","), it.leases());
+                let counts = format!("{} calls, {} watches", it.calls, it.watches);
+                format!("{} at {members}: {counts}, {leases} leases", it.user)
+            });
+            let paths = sample.paths.iter().map(|it| {
+                let path = it.path.escape_ascii();
+                format!("{path}: {} reads, {} writes", it.reads, it.writes)
+            });
+            assert_eq!(Value::from_iter(clients.chain(paths)), case["rates"]);
+        }
+    }
 }

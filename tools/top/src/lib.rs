@@ -18,7 +18,7 @@ use keystead_proto::top::{
 
 pub use aggregate::Order;
 pub use error::Error;
-use members::Answers;
+use members::Responses;
 pub use members::{Member, Members};
 pub use sample::{ClientRates, PathRates, Sample, Space};
 
@@ -37,11 +37,12 @@ pub async fn load(
 ) -> Result<(Sample, Option<&Member>), Error> {
     let request = LoadRequest { by_connection };
     let loads = join_all(members.iter().map(|member| member.read(LOAD, &request)));
-    let Answers { answered, missing } = Answers::of(members, loads.await)?;
-    let mut sample = aggregate::add_up(&answered, order);
+    let Responses { responded, missing } = Responses::of(members, loads.await)?;
+    let named = responded.iter().map(|(it, load)| (it.name.as_str(), load));
+    let mut sample = aggregate::aggregate(&Vec::from_iter(named), order);
     sample.missing = missing;
     // All members have the same keys and history, but a learner may not have received them yet.
-    let candidates = answered.iter().map(|(member, _)| *member);
+    let candidates = responded.iter().map(|(member, _)| *member);
     Ok((sample, candidates.min_by_key(|member| member.is_learner)))
 }
 
@@ -96,6 +97,7 @@ pub async fn disconnect(
     let calls = members
         .iter()
         .map(|member| member.read::<DisconnectResponse>(DISCONNECT, request));
-    let Answers { answered, missing } = Answers::of(members, join_all(calls).await)?;
-    Ok((answered.iter().map(|(_, it)| it.connections).sum(), missing))
+    let Responses { responded, missing } = Responses::of(members, join_all(calls).await)?;
+    let closed = responded.iter().map(|(_, it)| it.connections).sum();
+    Ok((closed, missing))
 }

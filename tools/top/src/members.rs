@@ -28,7 +28,7 @@ pub struct Member {
     client: Result<Client, Failure>,
 }
 
-/// Why a member has given no answer.
+/// Why a member has not responded.
 #[derive(Clone)]
 pub(super) struct Failure {
     pub(super) message: String,
@@ -37,8 +37,8 @@ pub(super) struct Failure {
 }
 
 /// The outcomes of a call to each member.
-pub(super) struct Answers<'a, A> {
-    pub(super) answered: Vec<(&'a Member, A)>,
+pub(super) struct Responses<'a, A> {
+    pub(super) responded: Vec<(&'a Member, A)>,
     /// A sentence for each other member.
     pub(super) missing: Vec<String>,
 }
@@ -55,28 +55,29 @@ impl<'a> Members<'a> {
     /// # Errors
     /// No endpoint returns the member list.
     pub async fn find(&mut self) -> Result<Vec<Member>, Error> {
-        let given = &self.options.endpoints;
-        let mut asked = self.ask(given.clone()).await;
-        let mut listed = list(&asked).await?;
+        let endpoints = &self.options.endpoints;
+        let mut probed = self.probe(endpoints.clone()).await;
+        let mut listed = list(&probed).await?;
         listed.retain(|member| !member.client_urls.is_empty());
         listed.sort_by(|a, b| a.name.cmp(&b.name));
-        let find = |asked: &Asked, id| {
-            let mut answered = asked.values().flatten();
-            answered.find(|it| it.id == id).map(|it| it.client.clone())
+        let find = |probed: &Probed, id| {
+            let mut responded = probed.values().flatten();
+            responded.find(|it| it.id == id).map(|it| it.client.clone())
         };
         let unfound = listed
             .iter()
-            .filter(|member| find(&asked, member.id).is_none());
+            .filter(|member| find(&probed, member.id).is_none());
         let urls = unfound.flat_map(|member| member.client_urls.iter().cloned());
-        let urls =
-            Vec::from_iter(urls.filter(|url| may_call(url, given) && !asked.contains_key(url)));
-        asked.extend(self.ask(urls).await);
+        let urls = Vec::from_iter(
+            urls.filter(|url| may_call(url, endpoints) && !probed.contains_key(url)),
+        );
+        probed.extend(self.probe(urls).await);
         let members = listed.into_iter().map(|member| {
             let mut failures = member
                 .client_urls
                 .iter()
-                .filter_map(|url| asked.get(url)?.clone().err());
-            let client = find(&asked, member.id).ok_or_else(|| {
+                .filter_map(|url| probed.get(url)?.clone().err());
+            let client = find(&probed, member.id).ok_or_else(|| {
                 let unknown = || {
                     Failure::new("it has no address that can be used here; add one to --endpoints")
                 };
@@ -91,20 +92,23 @@ impl<'a> Members<'a> {
         Ok(members.collect())
     }
 
-    /// Asks at all addresses at once which member answers there.
-    async fn ask(&mut self, addresses: Vec<String>) -> Asked {
+    /// Asks at all addresses at once which member responds there.
+    async fn probe(&mut self, addresses: Vec<String>) -> Probed {
         let clients = Vec::from_iter(addresses.iter().map(|address| self.client(address)));
-        let answers = clients.into_iter().map(async |client| {
+        let responses = clients.into_iter().map(async |client| {
             let client = client?;
             client.ready().await?;
             let status = Status::from(client.status().await?);
-            Ok(Found {
+            Ok(Responder {
                 id: status.answer.header.member_id,
                 role: status.role,
                 client,
             })
         });
-        addresses.into_iter().zip(join_all(answers).await).collect()
+        addresses
+            .into_iter()
+            .zip(join_all(responses).await)
+            .collect()
     }
 
     fn client(&mut self, address: &str) -> Result<Client, Failure> {
@@ -127,19 +131,19 @@ impl<'a> Members<'a> {
     }
 }
 
-type Asked = BTreeMap<String, Result<Found, Failure>>;
+type Probed = BTreeMap<String, Result<Responder, Failure>>;
 
 /// The member at an address.
 #[derive(Clone)]
-struct Found {
+struct Responder {
     id: u64,
     role: Role,
     client: Client,
 }
 
 /// Reads the member list at one of the addresses. A further connection would be among those that `top` shows or closes.
-async fn list(asked: &Asked) -> Result<Vec<keystead_client::Member>, Error> {
-    let mut outcomes = Vec::from_iter(asked.values());
+async fn list(probed: &Probed) -> Result<Vec<keystead_client::Member>, Error> {
+    let mut outcomes = Vec::from_iter(probed.values());
     // The endpoints may also name the standby of a cluster.
     outcomes.sort_by_key(|it| it.as_ref().is_ok_and(|found| found.role != Role::Primary));
     let mut last = Failure::new("no endpoint is given");
@@ -164,8 +168,8 @@ impl Member {
         request: &impl Message,
     ) -> Result<A, Failure> {
         let relay = Relay::new(&self.client.clone()?, None);
-        let answer = relay.read(method, &request.encode_to_vec()).await?;
-        A::decode(answer).map_err(|error| Failure::new(&error.to_string()))
+        let response = relay.read(method, &request.encode_to_vec()).await?;
+        A::decode(response).map_err(|error| Failure::new(&error.to_string()))
     }
 }
 
@@ -191,19 +195,19 @@ impl From<keystead_client::Error> for Failure {
     }
 }
 
-impl<'a, A> Answers<'a, A> {
+impl<'a, A> Responses<'a, A> {
     /// Sorts the outcomes, which are in the order of `members`.
     ///
     /// # Errors
-    /// No member has answered.
+    /// No member has responded.
     pub(super) fn of(
         members: &'a [Member],
         outcomes: Vec<Result<A, Failure>>,
     ) -> Result<Self, Error> {
-        let (mut answered, mut failed) = (Vec::new(), Vec::new());
+        let (mut responded, mut failed) = (Vec::new(), Vec::new());
         for (member, outcome) in members.iter().zip(outcomes) {
             match outcome {
-                Ok(answer) => answered.push((member, answer)),
+                Ok(response) => responded.push((member, response)),
                 Err(failure) => failed.push((&member.name, failure)),
             }
         }
@@ -217,8 +221,8 @@ impl<'a, A> Answers<'a, A> {
                     false => format!("{name} is left out: {}", failure.message),
                 },
             ));
-        if !answered.is_empty() {
-            return Ok(Self { answered, missing });
+        if !responded.is_empty() {
+            return Ok(Self { responded, missing });
         }
         let message = if any(Kind::Unimplemented) {
             format!(

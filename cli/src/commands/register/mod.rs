@@ -89,7 +89,7 @@ impl RegisterCommand {
             (None, instance) => instance.expect("clap requires both without --file"),
         };
         let check = self.check.into_check()?;
-        if let Err(bad) = values::judge_address(&address) {
+        if let Err(bad) = values::validate_address(&address) {
             notice(&format!("warning: {address} {}", bad.why));
         }
         let endpoint = Endpoint {
@@ -152,7 +152,7 @@ fn start(name: &OsStr, arguments: &[OsString]) -> Result<Supervisor> {
 }
 
 fn address(text: &str) -> Result<String, String> {
-    match values::judge_address(text) {
+    match values::validate_address(text) {
         Err(bad) if bad.is_certain => Err(format!("it {}", bad.why)),
         _ => Ok(values::word(text)?),
     }

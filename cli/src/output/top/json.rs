@@ -19,12 +19,12 @@ pub(super) fn sample(sample: &Sample, limit: usize, as_hex: bool) -> String {
 }
 
 fn client(client: &ClientRates) -> Value {
-    let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+    let non_empty = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     json!({
-        "host": given(&client.host),
+        "host": non_empty(&client.host),
         "port": (client.port != 0).then_some(client.port),
-        "user": given(&client.user),
-        "program": given(&client.program),
+        "user": non_empty(&client.user),
+        "program": non_empty(&client.program),
         "members": client.members,
         "connections": client.connections,
         "calls_per_sec": rounded(client.calls),

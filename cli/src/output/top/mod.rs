@@ -68,7 +68,7 @@ impl Printer {
         write!(out.unescaped(), "\x1b[H")?;
         for line in lines(limit.or_else(fitting).unwrap_or(1)).iter().take(room) {
             write!(out.unescaped(), "\x1b[K")?;
-            let text = view::cut(&line.text, width.into());
+            let text = view::truncate(&line.text, width.into());
             out.styled(self.style(line.style), text.as_bytes())?;
             writeln!(out)?;
         }

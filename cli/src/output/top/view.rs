@@ -191,7 +191,7 @@ pub(super) fn count(amount: u64, noun: &str) -> String {
 }
 
 /// The beginning of a text that fits into `columns`.
-pub(super) fn cut(text: &str, columns: usize) -> &str {
+pub(super) fn truncate(text: &str, columns: usize) -> &str {
     let mut used = 0;
     let end = text.char_indices().find(|(_, letter)| {
         used += letter.width().unwrap_or(0);

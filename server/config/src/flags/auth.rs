@@ -12,7 +12,7 @@ use keystead_server::auth::{
 use keystead_server::config::DEFAULT_TOKEN_TTL;
 
 use crate::flag::{Flag, derived, field, flag};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
 
 /// The default lifetime of a signed token.
@@ -52,31 +52,31 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// An invalid value, or a key file that cannot be read or does not fit the algorithm.
-pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
     if config.requires_auth && !config.users_from_certificates {
-        let sentence = "--require-auth needs --cert-file, --key-file and --client-cert-auth: only a certificate can identify \
+        let message = "--require-auth needs --cert-file, --key-file and --client-cert-auth: only a certificate can identify \
                         a user without a password";
-        return Err(sentence.to_owned().into());
+        return Err(message.to_owned().into());
     }
-    config.tokens = of(given)?;
-    config.bcrypt_cost = bcrypt_cost(given)?;
+    config.tokens = of(flags)?;
+    config.bcrypt_cost = bcrypt_cost(flags)?;
     Ok(())
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     let is_simple = matches!(config.tokens, TokenKind::Simple { .. });
-    let is_replaced = given.parse("bcrypt-cost", value::unsigned) != Ok(config.bcrypt_cost.into());
+    let is_replaced = flags.parse("bcrypt-cost", value::unsigned) != Ok(config.bcrypt_cost.into());
     let costs = format!("unless it is from {MIN_BCRYPT_COST} to {MAX_BCRYPT_COST}");
     let mut warnings = [
-        given.unused(
+        flags.unused(
             (!is_simple).then_some("auth-token-ttl"),
             "without simple tokens",
         ),
-        given.unused(is_replaced.then_some("bcrypt-cost"), &costs),
+        flags.unused(is_replaced.then_some("bcrypt-cost"), &costs),
     ]
     .concat();
-    if let Ok((kind, options)) = decompose(&given.get_or_default("auth-token")) {
+    if let Ok((kind, options)) = decompose(&flags.get_or_default("auth-token")) {
         let unread = options
             .into_keys()
             .filter(|name| kind != "jwt" || !JWT_OPTIONS.contains(name));
@@ -86,28 +86,28 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
     warnings
 }
 
-fn of(given: &Given) -> Result<TokenKind, Refusal> {
-    let ttl = match given.parse("auth-token-ttl", value::unsigned)? {
+fn of(flags: &FlagSet) -> Result<TokenKind, ConfigError> {
+    let ttl = match flags.parse("auth-token-ttl", value::unsigned)? {
         0 => DEFAULT_TOKEN_TTL,
         seconds => Duration::from_secs(seconds),
     };
-    let text = &given.get_or_default("auth-token");
+    let text = &flags.get_or_default("auth-token");
     // The value is not quoted: people write a key in the place of its file.
-    let unusable = |why: String| Refusal::Invalid(format!("--auth-token: {why}"));
-    let (kind, options) = decompose(text).map_err(unusable)?;
+    let to_error = |why: String| ConfigError::Invalid(format!("--auth-token: {why}"));
+    let (kind, options) = decompose(text).map_err(to_error)?;
     match kind {
         "simple" => Ok(TokenKind::Simple { ttl }),
         "jwt" => jwt(&options)
             .map(|jwt| TokenKind::Jwt(Arc::new(jwt)))
-            .map_err(unusable),
+            .map_err(to_error),
         "" => Ok(TokenKind::None),
-        _ => Err(unusable(invalid("the token type is simple or jwt"))),
+        _ => Err(to_error(invalid("the token type is simple or jwt"))),
     }
 }
 
 /// As in etcd, a cost out of bcrypt's range is replaced by the default.
-fn bcrypt_cost(given: &Given) -> Result<u32, Refusal> {
-    let cost = given.parse("bcrypt-cost", value::unsigned)?;
+fn bcrypt_cost(flags: &FlagSet) -> Result<u32, ConfigError> {
+    let cost = flags.parse("bcrypt-cost", value::unsigned)?;
     let costs = MIN_BCRYPT_COST..=MAX_BCRYPT_COST;
     let known = u32::try_from(cost).ok().filter(|cost| costs.contains(cost));
     Ok(known.unwrap_or(DEFAULT_BCRYPT_COST))
@@ -157,18 +157,18 @@ fn invalid(why: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::given::Origin;
+    use crate::flag_set::Origin;
 
-    fn given(values: &[(&str, &str)]) -> Given {
-        let mut given = Given::new(crate::flags::TABLE);
+    fn flags(values: &[(&str, &str)]) -> FlagSet {
+        let mut flags = FlagSet::new(crate::flags::TABLE);
         for (name, text) in values {
-            assert_eq!(given.take(name, text, Origin::Flag), Ok(true), "{name}");
+            assert_eq!(flags.take(name, text, Origin::Flag), Ok(true), "{name}");
         }
-        given
+        flags
     }
 
-    fn token(text: &str) -> Result<TokenKind, Refusal> {
-        of(&given(&[("auth-token", text)]))
+    fn token(text: &str) -> Result<TokenKind, ConfigError> {
+        of(&flags(&[("auth-token", text)]))
     }
 
     #[test]
@@ -179,7 +179,7 @@ mod tests {
             (&[("auth-token-ttl", "7"), ("auth-token", "simple")], 7),
             (&[("auth-token", "simple,any=thing")], 300),
         ] {
-            match of(&given(values)) {
+            match of(&flags(values)) {
                 Ok(TokenKind::Simple { ttl }) => assert_eq!(ttl.as_secs(), seconds, "{values:?}"),
                 other => panic!("{values:?}: {other:?}"),
             }
@@ -235,8 +235,8 @@ mod tests {
         ] {
             match (token(&text), part) {
                 (Ok(TokenKind::Jwt(_)), None) => {}
-                (Err(Refusal::Invalid(sentence)), Some(part)) => {
-                    assert!(sentence.contains(part), "{text}: {sentence}");
+                (Err(ConfigError::Invalid(message)), Some(part)) => {
+                    assert!(message.contains(part), "{text}: {message}");
                 }
                 (other, _) => panic!("{text}: {other:?}"),
             }
@@ -253,11 +253,11 @@ mod tests {
             ("99999999999", 10),
         ] {
             assert_eq!(
-                bcrypt_cost(&given(&[("bcrypt-cost", text)])),
+                bcrypt_cost(&flags(&[("bcrypt-cost", text)])),
                 Ok(cost),
                 "{text}"
             );
         }
-        assert_eq!(bcrypt_cost(&Given::new(crate::flags::TABLE)), Ok(10));
+        assert_eq!(bcrypt_cost(&FlagSet::new(crate::flags::TABLE)), Ok(10));
     }
 }

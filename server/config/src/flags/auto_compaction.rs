@@ -6,7 +6,7 @@ use keystead_server::Config;
 use keystead_server::config::AutoCompaction;
 
 use crate::flag::{Flag, flag};
-use crate::given::Given;
+use crate::flag_set::FlagSet;
 use crate::value::Kind;
 
 pub const FLAGS: &[Flag] = &[
@@ -28,14 +28,14 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// etcd's message for an unknown mode or an invalid retention.
-pub fn of(given: &Given) -> Result<AutoCompaction, String> {
-    let retention = &given.text_or_default("auto-compaction-retention");
-    let unusable = |why: String| format!("error parsing CompactionRetention: {why}");
-    match given.get_or_default("auto-compaction-mode").as_str() {
+pub fn of(flags: &FlagSet) -> Result<AutoCompaction, String> {
+    let retention = &flags.text_or_default("auto-compaction-retention");
+    let to_error = |why: String| format!("error parsing CompactionRetention: {why}");
+    match flags.get_or_default("auto-compaction-mode").as_str() {
         "periodic" => {
             let kept = match retention.parse::<u64>() {
                 Ok(hours) => Duration::from_secs(hours.saturating_mul(3600)),
-                Err(_) => keystead_duration::parse(retention).map_err(unusable)?,
+                Err(_) => keystead_duration::parse(retention).map_err(to_error)?,
             };
             Ok(if kept.is_zero() {
                 AutoCompaction::Off
@@ -48,7 +48,7 @@ pub fn of(given: &Given) -> Result<AutoCompaction, String> {
             Ok(kept) if kept > 0 => Ok(AutoCompaction::Revision(kept)),
             // etcd takes the nanoseconds of a duration as revisions, so that nothing is compacted.
             _ if keystead_duration::parse(retention).is_ok() => Ok(AutoCompaction::Off),
-            _ => Err(unusable("not a number of revisions".to_owned())),
+            _ => Err(to_error("not a number of revisions".to_owned())),
         },
         "" => Err("undefined auto-compaction-mode".to_owned()),
         other => Err(format!(
@@ -58,9 +58,9 @@ pub fn of(given: &Given) -> Result<AutoCompaction, String> {
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     let is_off = config.auto_compaction == AutoCompaction::Off;
-    given.unused(
+    flags.unused(
         is_off.then_some("auto-compaction-mode"),
         "unless --auto-compaction-retention is a number of revisions",
     )
@@ -69,7 +69,7 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::given::Origin;
+    use crate::flag_set::Origin;
 
     #[test]
     fn the_retention_is_in_hours_or_a_duration_or_revisions() {
@@ -88,14 +88,14 @@ mod tests {
             ("revision", "5m", AutoCompaction::Off),
             ("revision", "1000", AutoCompaction::Revision(1000)),
         ] {
-            let mut given = Given::new(crate::flags::TABLE);
+            let mut flags = FlagSet::new(crate::flags::TABLE);
             for (name, text) in [
                 ("auto-compaction-mode", mode),
                 ("auto-compaction-retention", retention),
             ] {
-                assert_eq!(given.take(name, text, Origin::Flag), Ok(true), "{name}");
+                assert_eq!(flags.take(name, text, Origin::Flag), Ok(true), "{name}");
             }
-            assert_eq!(of(&given), Ok(expected), "{mode} {retention}");
+            assert_eq!(of(&flags), Ok(expected), "{mode} {retention}");
         }
     }
 }

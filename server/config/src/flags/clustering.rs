@@ -8,7 +8,7 @@ use keystead_server::config::{ClusterState, DEFAULT_CLIENT_URL, DEFAULT_PEER_URL
 use super::gates::{self, Gates};
 use crate::addresses::{advertised, urls};
 use crate::flag::{Flag, derived, field, flag, renamed};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::Kind;
 
 /// The help shows these before the flags of discovery, which replace the list of members.
@@ -70,14 +70,14 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// etcd's message for a URL that cannot be advertised or is missing, or for an unknown state.
-pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Refusal> {
-    config.advertise_peer_urls = advertised(given, "initial-advertise-peer-urls")?;
-    config.advertise_client_urls = advertised(given, "advertise-client-urls")?;
+pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), ConfigError> {
+    config.advertise_peer_urls = advertised(flags, "initial-advertise-peer-urls")?;
+    config.advertise_client_urls = advertised(flags, "advertise-client-urls")?;
     if gates.set_member_local_addr && config.peer_tls.is_some() {
-        config.peer_local_ip = local_ip(given)?;
+        config.peer_local_ip = local_ip(flags)?;
     }
-    config.initial_cluster = initial_cluster(given);
-    config.cluster_state = given.parse("initial-cluster-state", cluster_state)?;
+    config.initial_cluster = initial_cluster(flags);
+    config.cluster_state = flags.parse("initial-cluster-state", cluster_state)?;
     if config.cluster_state == ClusterState::Auto {
         if config.discovery.is_some() {
             return Err(
@@ -89,19 +89,19 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
         config.auto_promote = true;
     }
     let lacks_advertised_urls =
-        given.get("listen-client-urls").is_some() && given.get("advertise-client-urls").is_none();
+        flags.get("listen-client-urls").is_some() && flags.get("advertise-client-urls").is_none();
     // With a configuration file, etcd uses its default for the missing URLs instead.
-    if lacks_advertised_urls && given.file.is_none() {
-        let sentence =
+    if lacks_advertised_urls && flags.file.is_none() {
+        let message =
             "--advertise-client-urls is required when --listen-client-urls is set explicitly";
-        return Err(Refusal::Invalid(sentence.to_owned()));
+        return Err(ConfigError::Invalid(message.to_owned()));
     }
     Ok(())
 }
 
 /// Returns a warning if the gate `SetMemberLocalAddr` has no effect.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
-    let is_on = gates::of(given).is_ok_and(|gates| gates.set_member_local_addr);
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
+    let is_on = gates::of(flags).is_ok_and(|gates| gates.set_member_local_addr);
     if !is_on || config.peer_local_ip.is_some() {
         return Vec::new();
     }
@@ -115,8 +115,8 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
 }
 
 /// Returns the first advertised IP address that is neither loopback nor unspecified, as etcd does.
-fn local_ip(given: &Given) -> Result<Option<IpAddr>, Refusal> {
-    let urls = urls(given, "initial-advertise-peer-urls")?;
+fn local_ip(flags: &FlagSet) -> Result<Option<IpAddr>, ConfigError> {
+    let urls = urls(flags, "initial-advertise-peer-urls")?;
     let mut ips = urls
         .iter()
         .filter_map(|url| url.host()?.parse::<IpAddr>().ok());
@@ -125,11 +125,11 @@ fn local_ip(given: &Given) -> Result<Option<IpAddr>, Refusal> {
 
 /// Returns the list of initial members, if there is one. As in etcd, `--discovery-srv-name` without
 /// `--discovery-srv` gives an empty list.
-fn initial_cluster(given: &Given) -> Option<String> {
-    let listed = given.get("initial-cluster").map(str::to_owned);
-    let without_domain = given.file.is_none()
-        && given.text("discovery-srv").is_none()
-        && given.text("discovery-srv-name").is_some();
+fn initial_cluster(flags: &FlagSet) -> Option<String> {
+    let listed = flags.get("initial-cluster").map(str::to_owned);
+    let without_domain = flags.file.is_none()
+        && flags.text("discovery-srv").is_none()
+        && flags.text("discovery-srv-name").is_some();
     listed.or_else(|| without_domain.then(String::new))
 }
 

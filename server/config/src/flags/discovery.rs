@@ -7,7 +7,7 @@ use keystead_server::config::{Discovery, Registry, RegistryEndpoint, SrvRecords}
 use keystead_server::tls::{Allowed, ConnectorSettings, KeyPair, Protocols, Trust};
 
 use crate::flag::{Flag, flag};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
 
 pub const FLAGS: &[Flag] = &[
@@ -113,45 +113,45 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// etcd's message for flags that contradict each other, or what is wrong with a value.
-pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
-    config.discovery = of(given)?;
-    if let Some(token) = given.text("discovery-token") {
+pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
+    config.discovery = of(flags)?;
+    if let Some(token) = flags.text("discovery-token") {
         token.clone_into(&mut config.cluster_token);
     }
     Ok(())
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
-    if given.text("discovery-srv").is_none() {
-        warnings.extend(given.unused(["discovery-srv-name"], "without --discovery-srv"));
+    if flags.text("discovery-srv").is_none() {
+        warnings.extend(flags.unused(["discovery-srv-name"], "without --discovery-srv"));
     }
     let Some(Discovery::Registry(registry)) = &config.discovery else {
         let names = FLAGS.iter().map(|flag| flag.name);
         let names = names.filter(|name| !name.starts_with("discovery-srv"));
-        warnings.extend(given.unused(names, "without --discovery-endpoints"));
+        warnings.extend(flags.unused(names, "without --discovery-endpoints"));
         return warnings;
     };
-    warnings.extend(given.unused(["initial-cluster-token"], "with --discovery-token"));
+    warnings.extend(flags.unused(["initial-cluster-token"], "with --discovery-token"));
     if registry.user.is_none() {
         let names = ["discovery-user", "discovery-password"];
-        warnings.extend(given.unused(names, "without both a name and a password"));
+        warnings.extend(flags.unused(names, "without both a name and a password"));
     }
     warnings
 }
 
 /// Returns None if `--initial-cluster` lists the members.
-fn of(given: &Given) -> Result<Option<Discovery>, Refusal> {
+fn of(flags: &FlagSet) -> Result<Option<Discovery>, ConfigError> {
     let sources = ["initial-cluster", "discovery-srv", "discovery-endpoints"];
-    let sources = sources.iter().filter(|name| given.text(name).is_some());
+    let sources = sources.iter().filter(|name| flags.text(name).is_some());
     if sources.count() > 1 {
-        let sentence = "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \"discovery\", \
+        let message = "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \"discovery\", \
                         \"discovery-endpoints\" or \"discovery-srv\"";
-        return Err(sentence.to_owned().into());
+        return Err(message.to_owned().into());
     }
-    if let Some(domain) = given.text("discovery-srv") {
-        let service_name = given.get("discovery-srv-name").unwrap_or_default();
+    if let Some(domain) = flags.text("discovery-srv") {
+        let service_name = flags.get("discovery-srv-name").unwrap_or_default();
         return Ok(Some(Discovery::Srv(SrvRecords {
             domain: domain.to_owned(),
             service_name: service_name.to_owned(),
@@ -159,11 +159,11 @@ fn of(given: &Given) -> Result<Option<Discovery>, Refusal> {
         })));
     }
     match (
-        given.text("discovery-endpoints"),
-        given.text("discovery-token"),
+        flags.text("discovery-endpoints"),
+        flags.text("discovery-token"),
     ) {
         (Some(endpoints), Some(_)) => Ok(Some(Discovery::Registry(
-            registry(given, endpoints)?.into(),
+            registry(flags, endpoints)?.into(),
         ))),
         (None, None) => Ok(None),
         _ => Err(
@@ -174,8 +174,8 @@ fn of(given: &Given) -> Result<Option<Discovery>, Refusal> {
     }
 }
 
-fn registry(given: &Given, endpoints: &str) -> Result<Registry, Refusal> {
-    let file = |name| given.text(name).map(PathBuf::from);
+fn registry(flags: &FlagSet, endpoints: &str) -> Result<Registry, ConfigError> {
+    let file = |name| flags.text(name).map(PathBuf::from);
     let identity = match (file("discovery-cert"), file("discovery-key")) {
         (Some(certificate), Some(key)) => Some(KeyPair { certificate, key }),
         (None, None) => None,
@@ -186,18 +186,18 @@ fn registry(given: &Given, endpoints: &str) -> Result<Registry, Refusal> {
         }
     };
     let authorities = file("discovery-cacert");
-    let trusts_any = given.switch("discovery-insecure-skip-tls-verify")?;
+    let trusts_any = flags.switch("discovery-insecure-skip-tls-verify")?;
     // As in etcd, TLS flags encrypt also the endpoints that have no scheme.
     let encrypted = identity.is_some()
         || authorities.is_some()
         || trusts_any
-        || !given.switch("discovery-insecure-transport")?;
+        || !flags.switch("discovery-insecure-transport")?;
     let endpoints = endpoints
         .split(',')
         .map(|text| endpoint(text.trim(), encrypted));
     Ok(Registry {
         endpoints: endpoints.collect::<Result<_, _>>()?,
-        user: user(given),
+        user: user(flags),
         tls: ConnectorSettings {
             revocation_list: None,
             trust: match authorities {
@@ -211,10 +211,10 @@ fn registry(given: &Given, endpoints: &str) -> Result<Registry, Refusal> {
             protocols: Protocols::default(),
             alpn: vec!["h2".to_owned()],
         },
-        dial_timeout: given.parse("discovery-dial-timeout", value::duration)?,
-        request_timeout: given.parse("discovery-request-timeout", value::duration)?,
-        keepalive_interval: given.parse("discovery-keepalive-time", value::duration)?,
-        keepalive_timeout: given.parse("discovery-keepalive-timeout", value::duration)?,
+        dial_timeout: flags.parse("discovery-dial-timeout", value::duration)?,
+        request_timeout: flags.parse("discovery-request-timeout", value::duration)?,
+        keepalive_interval: flags.parse("discovery-keepalive-time", value::duration)?,
+        keepalive_timeout: flags.parse("discovery-keepalive-timeout", value::duration)?,
     })
 }
 
@@ -247,9 +247,9 @@ fn endpoint(text: &str, encrypted: bool) -> Result<RegistryEndpoint, String> {
 }
 
 /// Returns the name and password. Without `--discovery-password`, the password follows the name after a colon.
-fn user(given: &Given) -> Option<(String, String)> {
-    let user = given.text("discovery-user")?;
-    let (name, password) = match given.text("discovery-password") {
+fn user(flags: &FlagSet) -> Option<(String, String)> {
+    let user = flags.text("discovery-user")?;
+    let (name, password) = match flags.text("discovery-password") {
         Some(password) => (user, password),
         None => user.split_once(':')?,
     };
@@ -260,24 +260,24 @@ fn user(given: &Given) -> Option<(String, String)> {
 mod tests {
     use super::*;
 
-    fn read(words: &str) -> Result<Option<Discovery>, Refusal> {
-        let words = words.split_whitespace().map(str::to_owned);
-        let given = crate::args::read("serve", words, std::iter::empty());
-        of(&given.expect("known flags"))
+    fn read(args: &str) -> Result<Option<Discovery>, ConfigError> {
+        let args = args.split_whitespace().map(str::to_owned);
+        let flags = crate::args::read("serve", args, std::iter::empty());
+        of(&flags.expect("known flags"))
     }
 
-    fn registry(words: &str) -> Registry {
-        match read(&format!("--discovery-token t {words}")) {
+    fn registry(args: &str) -> Registry {
+        match read(&format!("--discovery-token t {args}")) {
             Ok(Some(Discovery::Registry(registry))) => *registry,
-            other => panic!("{words}: {other:?}"),
+            other => panic!("{args}: {other:?}"),
         }
     }
 
     #[test]
     fn tls_flags_encrypt_endpoints_without_a_scheme() {
-        let encrypted = |words: &str| {
+        let encrypted = |args: &str| {
             let registry = registry(&format!(
-                "--discovery-endpoints a:1,http://b:1,https://c:1/ {words}"
+                "--discovery-endpoints a:1,http://b:1,https://c:1/ {args}"
             ));
             let endpoints = registry.endpoints.into_iter();
             endpoints
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn the_password_may_follow_the_user_name() {
-        let user = |words: &str| registry(&format!("--discovery-endpoints a:1 {words}")).user;
+        let user = |args: &str| registry(&format!("--discovery-endpoints a:1 {args}")).user;
         let expected = Some(("me".to_owned(), "secret".to_owned()));
         assert_eq!(user("--discovery-user me:secret"), expected);
         assert_eq!(
@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn contradicting_flags_are_refused() {
-        for (words, sentence) in [
+        for (args, message) in [
             (
                 "--discovery-token t",
                 "both --discovery-token and --discovery-endpoints must be set",
@@ -343,10 +343,10 @@ mod tests {
                 "multiple discovery or bootstrap flags are set",
             ),
         ] {
-            let Err(Refusal::Invalid(refused)) = read(words) else {
-                panic!("{words} is accepted")
+            let Err(ConfigError::Invalid(refused)) = read(args) else {
+                panic!("{args} is accepted")
             };
-            assert!(refused.contains(sentence), "{words}: {refused}");
+            assert!(refused.contains(message), "{args}: {refused}");
         }
     }
 }

@@ -6,7 +6,7 @@ use keystead_server::Config;
 
 use super::gates::Gates;
 use crate::flag::{Flag, derived, field, flag, renamed};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
 
 /// etcd's lower limit of `--watch-progress-notify-interval`. Shorter intervals are raised to it.
@@ -62,20 +62,20 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// A negative number of revisions, or etcd's message for an interval of 0.
-pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Refusal> {
+pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), ConfigError> {
     config.consensus.initial_corrupt_check = gates.initial_corrupt_check;
-    let interval = given.parse("compact-hash-check-time", value::duration)?;
+    let interval = flags.parse("compact-hash-check-time", value::duration)?;
     // The interval must be valid even if the check is off.
     if interval.is_zero() {
-        let sentence = "--compact-hash-check-time must be >0 (set to 0s)";
-        return Err(sentence.to_owned().into());
+        let message = "--compact-hash-check-time must be >0 (set to 0s)";
+        return Err(message.to_owned().into());
     }
     config.compact_hash_check_interval = gates.compact_hash_check.then_some(interval);
     config.watch_progress_interval = match config.watch_progress_interval {
         Duration::ZERO => Config::default().watch_progress_interval,
         interval => interval.max(MIN_PROGRESS_INTERVAL),
     };
-    let batch = given.parse("compaction-batch-limit", value::count)?;
+    let batch = flags.parse("compaction-batch-limit", value::count)?;
     if batch > 0 {
         config.consensus.compaction_batch = batch;
     }
@@ -83,9 +83,9 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     let is_off = config.compact_hash_check_interval.is_none();
-    given.unused(
+    flags.unused(
         is_off.then_some("compact-hash-check-time"),
         "without the feature gate CompactHashCheck",
     )

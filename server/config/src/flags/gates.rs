@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::no_effect::NO_BBOLT;
 use crate::flag::{Flag, flag};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
 
 /// The name of the flag.
@@ -137,18 +137,18 @@ pub struct Gates {
 ///
 /// # Errors
 /// etcd's messages.
-pub fn of(given: &Given) -> Result<Gates, Refusal> {
-    let gates = Choices::read(given)?.gates();
+pub fn of(flags: &FlagSet) -> Result<Gates, ConfigError> {
+    let gates = Choices::read(flags)?.gates();
     if gates.lease_checkpoint_persist && !gates.lease_checkpoint {
-        let sentence = "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint";
-        return Err(sentence.to_owned().into());
+        let message = "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint";
+        return Err(message.to_owned().into());
     }
     Ok(gates)
 }
 
 /// Returns a warning for each gate that was named and has no effect.
-pub fn warnings(given: &Given) -> Vec<String> {
-    let Ok(choices) = Choices::read(given) else {
+pub fn warnings(flags: &FlagSet) -> Vec<String> {
+    let Ok(choices) = Choices::read(flags) else {
         return Vec::new();
     };
     let reasons =
@@ -178,14 +178,14 @@ struct Choices {
 }
 
 impl Choices {
-    fn read(given: &Given) -> Result<Self, Refusal> {
+    fn read(flags: &FlagSet) -> Result<Self, ConfigError> {
         let mut choices = Self::default();
-        given.parse(FLAG, |text| choices.add(text))?;
+        flags.parse(FLAG, |text| choices.add(text))?;
         for (flag, gate) in OLDER_NAMES {
-            if given.get(flag).is_none() {
+            if flags.get(flag).is_none() {
                 continue;
             }
-            let older = given.switch(flag)?;
+            let older = flags.switch(flag)?;
             if let Some(on) = choices.named.get(gate) {
                 return Err(format!(
                     "cannot specify both flags: --{flag}={older} and --{FLAG}={gate}={on} at the same time, please just use \
@@ -232,8 +232,8 @@ impl Choices {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::flag_set::Origin;
     use crate::flags::TABLE;
-    use crate::given::Origin;
 
     /// Reads values of the flag, which are separated by spaces.
     fn read(texts: &str) -> Result<Gates, String> {
@@ -265,13 +265,13 @@ mod tests {
     fn every_gate_has_an_effect_or_a_warning_or_is_refused() {
         for (name, _) in GATES {
             let outcomes = [true, false].map(|on| {
-                let mut given = Given::new(TABLE);
-                let taken = given.take(FLAG, &format!("{name}={on}"), Origin::Flag);
+                let mut flags = FlagSet::new(TABLE);
+                let taken = flags.take(FLAG, &format!("{name}={on}"), Origin::Flag);
                 assert_eq!(taken, Ok(true));
-                let config = crate::config::build(&given, "keystead");
+                let config = crate::config::build(&flags, "keystead");
                 let warnings = config
                     .as_ref()
-                    .map(|config| crate::config::warnings(&given, config));
+                    .map(|config| crate::config::warnings(&flags, config));
                 let warned = warnings.is_ok_and(|all| all.iter().any(|it| it.contains(name)));
                 (format!("{config:?}"), warned)
             });

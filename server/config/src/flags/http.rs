@@ -3,7 +3,7 @@
 use keystead_server::Config;
 
 use crate::flag::{Flag, flag};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::url::{self, Url};
 use crate::value::Kind;
 
@@ -26,9 +26,9 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// An origin is not a URL. As in etcd, it must have a port.
-pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
     let mut origins = Vec::new();
-    given.parse("cors", |text| match text {
+    flags.parse("cors", |text| match text {
         "" | "*" => {
             origins.clear();
             Ok(())
@@ -36,7 +36,7 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
         urls => url::replace(&mut origins, urls),
     })?;
     config.cors = origins.iter().map(Url::to_string).collect();
-    let hosts = given.text("host-whitelist").into_iter();
+    let hosts = flags.text("host-whitelist").into_iter();
     let hosts = hosts.flat_map(|hosts| hosts.split(','));
     config.host_whitelist = hosts.map(str::to_owned).collect();
     Ok(())

@@ -5,7 +5,7 @@ use keystead_server::{Config, budget};
 
 use super::gates::Gates;
 use crate::flag::{Flag, derived, field, flag};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
 
 /// Sets the etcd version that the member reports.
@@ -108,29 +108,29 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// A message that names the flag and says what it must be.
-pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Refusal> {
-    let interval = given.parse("lease-checkpoint-interval", value::duration)?;
+pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), ConfigError> {
+    let interval = flags.parse("lease-checkpoint-interval", value::duration)?;
     // The interval must be valid even if checkpoints are off.
     if interval.is_zero() {
-        let sentence = "--lease-checkpoint-interval must be >0 (set to 0s)";
-        return Err(sentence.to_owned().into());
+        let message = "--lease-checkpoint-interval must be >0 (set to 0s)";
+        return Err(message.to_owned().into());
     }
     config.lease_checkpoint_interval = gates.lease_checkpoint.then_some(interval);
     if config.consensus.auto_defrag.delay.is_zero() {
-        let sentence = "--auto-defrag-delay must be >0 (set to 0s)";
-        return Err(sentence.to_owned().into());
+        let message = "--auto-defrag-delay must be >0 (set to 0s)";
+        return Err(message.to_owned().into());
     }
     check_version(&config.reported_version)?;
     let (budget_bytes, min_bytes) = (config.memory_budget_bytes, budget::MIN_BYTES);
     if (1..min_bytes).contains(&budget_bytes) {
-        return Err(Refusal::Invalid(format!(
+        return Err(ConfigError::Invalid(format!(
             "--memory-budget-bytes[{budget_bytes}] should be at least {min_bytes}, or 0 to follow the available memory"
         )));
     }
     let limit_bytes = config.consensus.unflushed_limit_bytes;
     let flush_bytes = config.consensus.flush_bytes;
     if limit_bytes < flush_bytes {
-        return Err(Refusal::Invalid(format!(
+        return Err(ConfigError::Invalid(format!(
             "--unflushed-limit-bytes[{limit_bytes}] should be at least --flush-bytes[{flush_bytes}], or no flush would ever start"
         )));
     }
@@ -138,15 +138,15 @@ pub fn apply(given: &Given, gates: Gates, config: &mut Config) -> Result<(), Ref
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     let is_off = config.lease_checkpoint_interval.is_none();
-    let mut warnings = given.unused(
+    let mut warnings = flags.unused(
         is_off.then_some("lease-checkpoint-interval"),
         "without the feature gate LeaseCheckpoint",
     );
     if !config.consensus.auto_defrag.enabled {
         let settings = ["auto-defrag-min-free-bytes", "auto-defrag-delay"];
-        warnings.extend(given.unused(settings, "with --auto-defrag=false"));
+        warnings.extend(flags.unused(settings, "with --auto-defrag=false"));
     }
     warnings
 }

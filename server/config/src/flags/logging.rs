@@ -1,18 +1,18 @@
 //! The flags about the log, and about the metrics and warnings for slow requests.
 
-use keystead_logging::{DEFAULT_MEGABYTES, Log};
+use keystead_logging::{DEFAULT_MEGABYTES, LogOptions};
 use keystead_server::Config;
 use keystead_server::config::WarnAfter;
 
 use crate::flag::{Flag, derived, field, flag, renamed};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::Kind;
 
 pub const FLAGS: &[Flag] = &[
     derived(
         "log-level",
         Kind::Text,
-        |_| Log::default().level.to_owned(),
+        |_| LogOptions::default().level.to_owned(),
         "debug, info, warn, error, panic or fatal",
     ),
     flag(
@@ -24,7 +24,7 @@ pub const FLAGS: &[Flag] = &[
     derived(
         "log-outputs",
         Kind::List,
-        |_| Log::default().outputs.to_owned(),
+        |_| LogOptions::default().outputs.to_owned(),
         "default, stderr, stdout, systemd/journal or file paths, comma-separated",
     ),
     flag(
@@ -71,23 +71,23 @@ fn default_rotation() -> String {
 
 /// Sets the extent of the metrics. As in etcd, any value but `extensive` means `basic`, and a limit
 /// of 0 for requests means the default.
-pub fn apply(given: &Given, config: &mut Config) {
-    config.extensive_metrics = given.get("metrics") == Some("extensive");
+pub fn apply(flags: &FlagSet, config: &mut Config) {
+    config.extensive_metrics = flags.get("metrics") == Some("extensive");
     if config.warn_after.unary.is_zero() {
         config.warn_after.unary = WarnAfter::default().unary;
     }
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
-    let is_whole = given.switch("enable-log-rotation") == Ok(false);
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
+    let is_whole = flags.switch("enable-log-rotation") == Ok(false);
     let is_basic = !config.extensive_metrics;
     [
-        given.unused(
+        flags.unused(
             is_whole.then_some("log-rotation-config-json"),
             "without --enable-log-rotation",
         ),
-        given.unused(
+        flags.unused(
             is_basic.then_some("metrics"),
             "unless it is basic or extensive",
         ),
@@ -95,16 +95,19 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
     .concat()
 }
 
-/// Returns the options of the log. `usual` has those that no flag sets.
+/// Returns the options of the log. `defaults` has those that no flag sets.
 ///
 /// # Errors
 /// `--enable-log-rotation` is not a boolean.
-pub fn log<'a>(given: &'a Given, usual: &Log<'a>) -> Result<Log<'a>, Refusal> {
-    let rotation = given.text("log-rotation-config-json").unwrap_or("{}");
-    Ok(Log {
-        level: given.text("log-level").unwrap_or(usual.level),
-        format: given.text("log-format").or(usual.format),
-        outputs: given.text("log-outputs").unwrap_or(usual.outputs),
-        rotation: given.switch("enable-log-rotation")?.then_some(rotation),
+pub fn log<'a>(
+    flags: &'a FlagSet,
+    defaults: &LogOptions<'a>,
+) -> Result<LogOptions<'a>, ConfigError> {
+    let rotation = flags.text("log-rotation-config-json").unwrap_or("{}");
+    Ok(LogOptions {
+        level: flags.text("log-level").unwrap_or(defaults.level),
+        format: flags.text("log-format").or(defaults.format),
+        outputs: flags.text("log-outputs").unwrap_or(defaults.outputs),
+        rotation: flags.switch("enable-log-rotation")?.then_some(rotation),
     })
 }

@@ -8,9 +8,9 @@ use keystead_server::config::{
     DEFAULT_CLIENT_URL, DEFAULT_PEER_URL, DEFAULT_QUOTA_BYTES, Keepalive,
 };
 
-use crate::addresses::{client_urls, listened, urls};
+use crate::addresses::{client_urls, listeners, urls};
 use crate::flag::{Flag, derived, field, flag};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
 
 /// Prints the version instead of starting a member.
@@ -120,17 +120,17 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// etcd's message for a URL that cannot be listened on, or for times that do not fit each other.
-pub fn apply(given: &Given, suffix: &str, config: &mut Config) -> Result<(), Refusal> {
+pub fn apply(flags: &FlagSet, suffix: &str, config: &mut Config) -> Result<(), ConfigError> {
     let named = || format!("{}.{suffix}", config.name).into();
-    config.data_dir = given.text("data-dir").map_or_else(named, PathBuf::from);
-    config.wal_dir = given.text("wal-dir").map(PathBuf::from);
-    listen(given, config)?;
-    let heartbeat_ms = given.parse("heartbeat-interval", value::unsigned)?;
-    let election_ms = given.parse("election-timeout", value::unsigned)?;
+    config.data_dir = flags.text("data-dir").map_or_else(named, PathBuf::from);
+    config.wal_dir = flags.text("wal-dir").map(PathBuf::from);
+    listen(flags, config)?;
+    let heartbeat_ms = flags.parse("heartbeat-interval", value::unsigned)?;
+    let election_ms = flags.parse("election-timeout", value::unsigned)?;
     check_times(heartbeat_ms, election_ms)?;
     config.consensus.heartbeat = Duration::from_millis(heartbeat_ms);
     config.consensus.election_timeout = Duration::from_millis(election_ms);
-    config.quota_bytes = match given.parse("quota-backend-bytes", value::integer)? {
+    config.quota_bytes = match flags.parse("quota-backend-bytes", value::integer)? {
         0 => Some(DEFAULT_QUOTA_BYTES),
         bytes => Some(bytes).filter(|bytes| *bytes > 0),
     };
@@ -145,26 +145,26 @@ pub fn apply(given: &Given, suffix: &str, config: &mut Config) -> Result<(), Ref
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given) -> Vec<String> {
+pub fn warnings(flags: &FlagSet) -> Vec<String> {
     let (interval, timeout) = ("grpc-keepalive-interval", "grpc-keepalive-timeout");
     let unused = |name, other| {
-        let is_zero = given.parse(other, value::duration) == Ok(Duration::ZERO);
-        given.unused(is_zero.then_some(name), &format!("while --{other} is 0"))
+        let is_zero = flags.parse(other, value::duration) == Ok(Duration::ZERO);
+        flags.unused(is_zero.then_some(name), &format!("while --{other} is 0"))
     };
     [unused(interval, timeout), unused(timeout, interval)].concat()
 }
 
-fn listen(given: &Given, config: &mut Config) -> Result<(), Refusal> {
-    let clients = client_urls(given)?;
-    let http = urls(given, "listen-client-http-urls")?;
+fn listen(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
+    let clients = client_urls(flags)?;
+    let http = urls(flags, "listen-client-http-urls")?;
     if let Some(both) = http.iter().find(|url| clients.contains(url)) {
-        return Err(Refusal::Invalid(format!(
+        return Err(ConfigError::Invalid(format!(
             "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {both}"
         )));
     }
-    config.listen_peer = listened(&urls(given, "listen-peer-urls")?)?;
-    config.listen_client = listened(&clients)?;
-    config.listen_client_http = listened(&http)?;
+    config.listen_peer = listeners(&urls(flags, "listen-peer-urls")?)?;
+    config.listen_client = listeners(&clients)?;
+    config.listen_client_http = listeners(&http)?;
     Ok(())
 }
 

@@ -3,9 +3,9 @@
 use keystead_server::Config;
 use keystead_server::config::Traces;
 
-use crate::addresses::{listened, urls};
+use crate::addresses::{listeners, urls};
 use crate::flag::{Flag, flag, renamed};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
 
 const MILLION: i64 = 1_000_000;
@@ -68,36 +68,36 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// A URL cannot be listened on, or the sampling rate is not between 0 and a million.
-pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
-    config.listen_metrics = listened(&urls(given, "listen-metrics-urls")?)?;
-    config.traces = traces(given)?;
+pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
+    config.listen_metrics = listeners(&urls(flags, "listen-metrics-urls")?)?;
+    config.traces = traces(flags)?;
     Ok(())
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     let names = FLAGS.iter().map(|flag| flag.name);
     let names = names.filter(|name| config.traces.is_none() && name.starts_with("distributed-"));
-    given.unused(names, "without --enable-distributed-tracing")
+    flags.unused(names, "without --enable-distributed-tracing")
 }
 
-fn traces(given: &Given) -> Result<Option<Traces>, Refusal> {
-    let rate = given.parse("distributed-tracing-sampling-rate", value::integer)?;
-    if !given.switch("enable-distributed-tracing")? {
+fn traces(flags: &FlagSet) -> Result<Option<Traces>, ConfigError> {
+    let rate = flags.parse("distributed-tracing-sampling-rate", value::integer)?;
+    if !flags.switch("enable-distributed-tracing")? {
         return Ok(None);
     }
     let samples_per_million = match rate {
         0..=MILLION => rate as u32,
         ..0 => return Err("tracing sampling rate must be positive".to_owned().into()),
         _ => {
-            let sentence = format!("tracing sampling rate must be less than {MILLION}");
-            return Err(sentence.into());
+            let message = format!("tracing sampling rate must be less than {MILLION}");
+            return Err(message.into());
         }
     };
     Ok(Some(Traces {
-        collector: given.text_or_default("distributed-tracing-address"),
-        service_name: given.text_or_default("distributed-tracing-service-name"),
-        instance_id: given
+        collector: flags.text_or_default("distributed-tracing-address"),
+        service_name: flags.text_or_default("distributed-tracing-service-name"),
+        instance_id: flags
             .text("distributed-tracing-instance-id")
             .map(str::to_owned),
         samples_per_million,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use keystead_server::tls::KeyPair;
 
 use crate::flag::{Flag, flag};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::Kind;
 
 const SOURCE: &str = "standby-of";
@@ -67,32 +67,32 @@ pub struct StandbySource {
 ///
 /// # Errors
 /// A message that names the flag and says what is missing. It never contains the password.
-pub fn source(given: &Given) -> Result<Option<StandbySource>, Refusal> {
-    let Some(urls) = given.text(SOURCE) else {
+pub fn source(flags: &FlagSet) -> Result<Option<StandbySource>, ConfigError> {
+    let Some(urls) = flags.text(SOURCE) else {
         return Ok(None);
     };
     if urls.contains('@') {
-        let sentence = "--standby-of must not contain a user: use --standby-user";
-        return Err(sentence.to_owned().into());
+        let message = "--standby-of must not contain a user: use --standby-user";
+        return Err(message.to_owned().into());
     }
     Ok(Some(StandbySource {
         endpoints: urls.to_owned(),
-        ca: given.text("standby-cacert").map(PathBuf::from),
-        identity: identity(given)?,
-        credentials: credentials(given)?,
+        ca: flags.text("standby-cacert").map(PathBuf::from),
+        identity: identity(flags)?,
+        credentials: credentials(flags)?,
     }))
 }
 
 /// Returns warnings about flags that have no effect with the others.
-pub fn warnings(given: &Given) -> Vec<String> {
-    if given.text(SOURCE).is_some() {
+pub fn warnings(flags: &FlagSet) -> Vec<String> {
+    if flags.text(SOURCE).is_some() {
         return Vec::new();
     }
-    given.unused(FLAGS.iter().map(|flag| flag.name), "without --standby-of")
+    flags.unused(FLAGS.iter().map(|flag| flag.name), "without --standby-of")
 }
 
-fn identity(given: &Given) -> Result<Option<KeyPair>, String> {
-    let file = |name| given.text(name).map(PathBuf::from);
+fn identity(flags: &FlagSet) -> Result<Option<KeyPair>, String> {
+    let file = |name| flags.text(name).map(PathBuf::from);
     match (file("standby-cert"), file("standby-key")) {
         (Some(certificate), Some(key)) => Ok(Some(KeyPair { certificate, key })),
         (None, None) => Ok(None),
@@ -100,8 +100,8 @@ fn identity(given: &Given) -> Result<Option<KeyPair>, String> {
     }
 }
 
-fn credentials(given: &Given) -> Result<Option<(String, String)>, String> {
-    let (user, password) = match (given.text("standby-user"), given.text("standby-password")) {
+fn credentials(flags: &FlagSet) -> Result<Option<(String, String)>, String> {
+    let (user, password) = match (flags.text("standby-user"), flags.text("standby-password")) {
         (None, None) => return Ok(None),
         (None, Some(_)) => return Err("--standby-password needs --standby-user".to_owned()),
         (Some(user), Some(password)) => (user, password),

@@ -8,7 +8,7 @@ use keystead_server::{Config, SelfSigned};
 
 use crate::addresses::{client_urls, urls};
 use crate::flag::{Flag, derived, flag, renamed};
-use crate::given::{Given, Refusal};
+use crate::flag_set::{ConfigError, FlagSet};
 use crate::url::Url;
 use crate::value::{self, Kind};
 
@@ -232,18 +232,18 @@ impl Side {
 ///
 /// # Errors
 /// etcd's message for flags that cannot be combined.
-pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
+pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
     let data_dir = &config.data_dir;
-    let listen_peer = &urls(given, "listen-peer-urls")?;
-    let listen_calls = [client_urls(given)?, urls(given, "listen-client-http-urls")?].concat();
-    let listen_client = &[listen_calls.clone(), urls(given, "listen-metrics-urls")?].concat();
-    let protocols = protocols(given)?;
+    let listen_peer = &urls(flags, "listen-peer-urls")?;
+    let listen_calls = [client_urls(flags)?, urls(flags, "listen-client-http-urls")?].concat();
+    let listen_client = &[listen_calls.clone(), urls(flags, "listen-metrics-urls")?].concat();
+    let protocols = protocols(flags)?;
     let mut generated = Vec::new();
-    let mut of = |side: &Side, listened: &[Url]| {
-        let settings = match pair(given, side.cert, side.key) {
-            Some(pair) => Some(of_files(given, side, pair)?),
-            None if given.switch(side.auto)? => {
-                let made = self_signed(given, &data_dir.join(side.directory), listened)?;
+    let mut of = |side: &Side, listeners: &[Url]| {
+        let settings = match pair(flags, side.cert, side.key) {
+            Some(pair) => Some(of_files(flags, side, pair)?),
+            None if flags.switch(side.auto)? => {
+                let made = self_signed(flags, &data_dir.join(side.directory), listeners)?;
                 let settings = Settings {
                     trusts_any_server: true,
                     ..Settings::new(made.pair.clone())
@@ -253,7 +253,7 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
             }
             None => None,
         };
-        Ok::<_, Refusal>(settings.map(|settings| Settings {
+        Ok::<_, ConfigError>(settings.map(|settings| Settings {
             protocols: protocols.clone(),
             ..settings
         }))
@@ -261,9 +261,9 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     let client = of(&CLIENTS, listen_client)?;
     let mut peer = of(&PEERS, listen_peer)?;
     if let Some(peer) = &mut peer {
-        peer.checks_address = !given.switch("peer-skip-client-san-verification")?;
+        peer.checks_address = !flags.switch("peer-skip-client-san-verification")?;
         // With DNS discovery, the certificates of a public authority are issued for the domain.
-        peer.server_name = given
+        peer.server_name = flags
             .text("discovery-srv")
             .filter(|_| peer.trusted_ca.is_none())
             .map(str::to_owned);
@@ -272,7 +272,7 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
     if let Some(url) = encrypted(listen_client) {
         if client.is_none() {
             let needed = "TLS key/cert (--cert-file, --key-file) must be provided for";
-            return Err(Refusal::Invalid(match encrypted(&listen_calls) {
+            return Err(ConfigError::Invalid(match encrypted(&listen_calls) {
                 Some(url) => format!("{needed} client url {url} with HTTPS scheme"),
                 None => format!("client {needed} metrics secure url {url}"),
             }));
@@ -280,7 +280,7 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
         check_http2(&protocols)?;
     }
     if let Some(url) = encrypted(listen_peer).filter(|_| peer.is_none()) {
-        return Err(Refusal::Invalid(format!(
+        return Err(ConfigError::Invalid(format!(
             "cannot listen on TLS for {}: KeyFile and CertFile are not presented",
             url.listen_address()?
         )));
@@ -295,16 +295,16 @@ pub fn apply(given: &Given, config: &mut Config) -> Result<(), Refusal> {
 }
 
 /// Returns warnings for the log about flags without effect.
-pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
-    let mut warnings = unused(given, config);
+pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
+    let mut warnings = unused(flags, config);
     let sides = [
         (&CLIENTS, &config.client_tls, &config.listen_client),
         (&PEERS, &config.peer_tls, &config.listen_peer),
     ];
-    for (side, settings, listened) in sides {
+    for (side, settings, listeners) in sides {
         let Some(settings) = settings else {
             let why = format!("without --{} and --{}", side.cert, side.key);
-            warnings.extend(given.unused(side.file_flags(), &why));
+            warnings.extend(flags.unused(side.file_flags(), &why));
             continue;
         };
         if settings.trusts_any_server {
@@ -312,11 +312,11 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
                 "with --{}, as in etcd: certificates are not verified",
                 side.auto
             );
-            warnings.extend(given.unused(side.file_flags(), &why));
-        } else if given.switch(side.auto) == Ok(true) {
+            warnings.extend(flags.unused(side.file_flags(), &why));
+        } else if flags.switch(side.auto) == Ok(true) {
             warnings.push(format!("ignoring --{} since certs given", side.auto));
         }
-        let plain = listened
+        let plain = listeners
             .iter()
             .filter(|listen| listen.encryption == Encryption::Off);
         warnings.extend(plain.map(|listen| {
@@ -326,7 +326,7 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
             )
         }));
     }
-    let suites = given.text("cipher-suites").unwrap_or_default().split(',');
+    let suites = flags.text("cipher-suites").unwrap_or_default().split(',');
     let suites = suites.filter_map(|name| name.parse().ok());
     warnings.extend(
         suites
@@ -339,31 +339,31 @@ pub fn warnings(given: &Given, config: &Config) -> Vec<String> {
 }
 
 /// Returns warnings about the flags that [`Side::file_flags`] does not cover.
-fn unused(given: &Given, config: &Config) -> Vec<String> {
+fn unused(flags: &FlagSet, config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
     let client = config.client_tls.as_ref();
     if client.is_some_and(|tls| tls.dialling_identity.is_some()) {
         let names = [CLIENTS.dialling_cert, CLIENTS.dialling_key];
-        warnings.extend(given.unused(names, "here: a member opens no TLS connection to itself"));
+        warnings.extend(flags.unused(names, "here: a member opens no TLS connection to itself"));
     }
     if config.peer_tls.is_none() {
         let names = ["peer-skip-client-san-verification"];
-        warnings.extend(given.unused(names, "without certificates for members"));
+        warnings.extend(flags.unused(names, "without certificates for members"));
         if client.is_none() {
             let names = ["cipher-suites", "tls-min-version", "tls-max-version"];
-            warnings.extend(given.unused(names, "without certificates"));
+            warnings.extend(flags.unused(names, "without certificates"));
         }
     }
     if config.self_signed.is_empty() {
         let names = ["self-signed-cert-validity"];
-        warnings.extend(given.unused(names, "without --auto-tls or --peer-auto-tls"));
+        warnings.extend(flags.unused(names, "without --auto-tls or --peer-auto-tls"));
     }
     warnings
 }
 
 /// Returns the files that two flags name, or None if neither flag is set.
-fn pair(given: &Given, certificate: &str, key: &str) -> Option<KeyPair> {
-    let file = |name| given.get(name).map(PathBuf::from).unwrap_or_default();
+fn pair(flags: &FlagSet, certificate: &str, key: &str) -> Option<KeyPair> {
+    let file = |name| flags.get(name).map(PathBuf::from).unwrap_or_default();
     let pair = KeyPair {
         certificate: file(certificate),
         key: file(key),
@@ -371,28 +371,28 @@ fn pair(given: &Given, certificate: &str, key: &str) -> Option<KeyPair> {
     (pair != KeyPair::default()).then_some(pair)
 }
 
-fn of_files(given: &Given, side: &Side, identity: KeyPair) -> Result<Settings, Refusal> {
+fn of_files(flags: &FlagSet, side: &Side, identity: KeyPair) -> Result<Settings, ConfigError> {
     let is_whole = |pair: &KeyPair| {
         !pair.certificate.as_os_str().is_empty() && !pair.key.as_os_str().is_empty()
     };
     let KeyPair { certificate, key } = &identity;
     if !is_whole(&identity) {
-        return Err(Refusal::Invalid(format!(
+        return Err(ConfigError::Invalid(format!(
             "KeyFile and CertFile must both be present[key: {}, cert: {}]",
             key.display(),
             certificate.display()
         )));
     }
-    let dialling_identity = pair(given, side.dialling_cert, side.dialling_key);
+    let dialling_identity = pair(flags, side.dialling_cert, side.dialling_key);
     if let Some(pair) = dialling_identity.as_ref().filter(|pair| !is_whole(pair)) {
-        return Err(Refusal::Invalid(format!(
+        return Err(ConfigError::Invalid(format!(
             "ClientKeyFile and ClientCertFile must both be present or both absent: key: {}, cert: {}]",
             pair.key.display(),
             pair.certificate.display()
         )));
     }
     let list = |name| -> Vec<String> {
-        let text = given.text(name).into_iter();
+        let text = flags.text(name).into_iter();
         text.flat_map(|text| text.split(','))
             .map(str::to_owned)
             .collect()
@@ -403,33 +403,37 @@ fn of_files(given: &Given, side: &Side, identity: KeyPair) -> Result<Settings, R
         (false, true) => Allowed::CommonNames(names),
         (true, false) => Allowed::Hosts(hosts),
         (false, false) => {
-            return Err(Refusal::Invalid(format!(
+            return Err(ConfigError::Invalid(format!(
                 "AllowedCNs and AllowedHostnames are mutually exclusive (cns={names:?}, hostnames={hosts:?})"
             )));
         }
     };
     Ok(Settings {
         dialling_identity,
-        trusted_ca: given.text(side.trusted_ca).map(PathBuf::from),
-        requires_certificate: given.switch(side.cert_auth)?,
-        revocation_list: given.text(side.crl).map(PathBuf::from),
+        trusted_ca: flags.text(side.trusted_ca).map(PathBuf::from),
+        requires_certificate: flags.switch(side.cert_auth)?,
+        revocation_list: flags.text(side.crl).map(PathBuf::from),
         allowed,
         ..Settings::new(identity)
     })
 }
 
-fn self_signed(given: &Given, directory: &Path, listened: &[Url]) -> Result<SelfSigned, Refusal> {
-    let validity_years = given.parse("self-signed-cert-validity", value::unsigned)?;
+fn self_signed(
+    flags: &FlagSet,
+    directory: &Path,
+    listeners: &[Url],
+) -> Result<SelfSigned, ConfigError> {
+    let validity_years = flags.parse("self-signed-cert-validity", value::unsigned)?;
     if validity_years == 0 {
-        let sentence = "selfSignedCertValidity is invalid,it should be greater than 0";
-        return Err(Refusal::Invalid(sentence.to_owned()));
+        let message = "selfSignedCertValidity is invalid,it should be greater than 0";
+        return Err(ConfigError::Invalid(message.to_owned()));
     }
     Ok(SelfSigned {
         pair: KeyPair {
             certificate: directory.join("cert.pem"),
             key: directory.join("key.pem"),
         },
-        hosts: listened
+        hosts: listeners
             .iter()
             .filter_map(Url::host)
             .map(str::to_owned)
@@ -439,7 +443,7 @@ fn self_signed(given: &Given, directory: &Path, listened: &[Url]) -> Result<Self
 }
 
 /// Checks that a cipher suite which HTTP/2 requires is enabled.
-fn check_http2(protocols: &Protocols) -> Result<(), Refusal> {
+fn check_http2(protocols: &Protocols) -> Result<(), ConfigError> {
     const REQUIRED: [&str; 2] = [
         "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
@@ -449,28 +453,28 @@ fn check_http2(protocols: &Protocols) -> Result<(), Refusal> {
     if suites.is_empty() || has_one {
         return Ok(());
     }
-    Err(Refusal::Invalid(format!(
+    Err(ConfigError::Invalid(format!(
         "http2: TLSConfig.CipherSuites is missing an HTTP/2-required AES_128_GCM_SHA256 cipher (need at least one of {})",
         REQUIRED.join(" or ")
     )))
 }
 
-fn protocols(given: &Given) -> Result<Protocols, Refusal> {
-    let min: Version = given.text_or_default("tls-min-version").parse()?;
-    let max: Version = given.text_or_default("tls-max-version").parse()?;
+fn protocols(flags: &FlagSet) -> Result<Protocols, ConfigError> {
+    let min: Version = flags.text_or_default("tls-min-version").parse()?;
+    let max: Version = flags.text_or_default("tls-max-version").parse()?;
     if min > max {
-        return Err(Refusal::Invalid(format!(
+        return Err(ConfigError::Invalid(format!(
             "min version ({min}) is greater than max version ({max})"
         )));
     }
-    let names = given.text("cipher-suites").into_iter();
+    let names = flags.text("cipher-suites").into_iter();
     let names = names.flat_map(|text| text.split(','));
     let cipher_suites = names
         .map(str::parse)
         .collect::<Result<Vec<CipherSuite>, _>>()?;
     if min == Version::Tls13 && !cipher_suites.is_empty() {
-        let sentence = "cipher suites cannot be configured when only TLS1.3 is enabled";
-        return Err(Refusal::Invalid(sentence.to_owned()));
+        let message = "cipher suites cannot be configured when only TLS1.3 is enabled";
+        return Err(ConfigError::Invalid(message.to_owned()));
     }
     Ok(Protocols {
         min,
@@ -483,10 +487,10 @@ fn protocols(given: &Given) -> Result<Protocols, Refusal> {
 mod tests {
     use super::*;
 
-    fn built(words: &str) -> Result<Config, Refusal> {
-        let words = words.split_whitespace().map(str::to_owned);
-        let given = crate::args::read("serve", words, std::iter::empty());
-        crate::config::build(&given.expect("known flags"), "keystead")
+    fn built(args: &str) -> Result<Config, ConfigError> {
+        let args = args.split_whitespace().map(str::to_owned);
+        let flags = crate::args::read("serve", args, std::iter::empty());
+        crate::config::build(&flags.expect("known flags"), "keystead")
     }
 
     #[test]

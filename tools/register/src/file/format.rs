@@ -90,7 +90,7 @@ struct CheckFields {
 }
 
 /// # Errors
-/// The first mistake, as `LINE: WHAT`.
+/// The first error, as `LINE: WHAT`.
 pub(super) fn parse(text: &str) -> Result<Entries, String> {
     let parsed = keystead_yaml::from_str::<File>(text);
     let parsed = parsed.map_err(|error| format!("{}: {}", error.line, error.message))?;
@@ -221,9 +221,9 @@ fn name<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     parsed(from, values::service)
 }
 
-/// A warning would get lost in a service's log, so a doubtful address is a mistake too.
+/// A warning would get lost in a service's log, so a doubtful address is an error too.
 fn address<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    parsed(from, |text| match values::judge_address(text) {
+    parsed(from, |text| match values::validate_address(text) {
         Err(bad) if !text.is_empty() => Err(format!("{text} {}", bad.why)),
         _ => values::word(text).map_err(str::to_owned),
     })
@@ -276,7 +276,7 @@ mod tests {
     const START: &str = "services:\n- name: db\n  address: db:1\n- name: api\n  address: a:1\n";
 
     #[test]
-    fn a_mistake_is_named_with_its_line() {
+    fn an_error_is_named_with_its_line() {
         for (rest, line, cause) in [
             ("  adress: a:1", 6, "unknown field `adress`"),
             ("  ttl: 0", 6, "a second or more"),

@@ -29,7 +29,7 @@ pub async fn validate(path: PathBuf) -> Result<usize, Error> {
 /// Runs until a signal stops it. Then it withdraws all endpoints and waits for `drain`.
 ///
 /// # Errors
-/// The file has a mistake at the start, or the cluster refuses all of its endpoints.
+/// The file has an error at the start, or the cluster refuses all of its endpoints.
 pub async fn run(
     client: Client,
     path: PathBuf,
@@ -45,7 +45,7 @@ pub async fn run(
     loop {
         notify(&match loaded {
             Ok(entries) => format!("loaded {name}: {}", reconciler.update(entries)),
-            Err(mistake) => format!("error: {mistake}; the registrations stay as they are"),
+            Err(error) => format!("error: {error}; the registrations stay as they are"),
         });
         loaded = tokio::select! {
             content = source.changed() => source.parse(content).await,
@@ -53,15 +53,15 @@ pub async fn run(
                 Signal::HUP => source.load().await,
                 _ => break,
             },
-            refusal = reconciler.refused_entirely() => return Err(Error::Cluster(refusal)),
+            rejection = reconciler.all_rejected() => return Err(Error::Cluster(rejection)),
         };
     }
-    let leaving = async {
-        reconciler.leave().await;
+    let stopping = async {
+        reconciler.shutdown().await;
         sleep(drain).await;
     };
     tokio::select! {
-        () = leaving => {}
+        () = stopping => {}
         () = signals.interrupted() => {}
     }
     Ok(())

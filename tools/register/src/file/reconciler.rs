@@ -18,7 +18,7 @@ pub(super) struct Reconciler {
     client: Client,
     notify: fn(&str),
     listed: BTreeMap<Name, Listed>,
-    tasks: JoinSet<Option<Refusal>>,
+    tasks: JoinSet<Option<Rejection>>,
 }
 
 /// An entry with a task. Dropping it withdraws the endpoint.
@@ -29,7 +29,7 @@ struct Listed {
 }
 
 /// The cluster has refused an entry.
-struct Refusal {
+struct Rejection {
     name: Name,
     error: Error,
     /// The entry that it should have replaced.
@@ -69,9 +69,9 @@ impl Reconciler {
                 entry.check,
                 self.notify,
             );
-            let registrar = registrar.among_others();
+            let registrar = registrar.with_service_in_name();
             self.tasks
-                .spawn(keep(name.clone(), registrar, predecessor, end));
+                .spawn(keep_registered(name.clone(), registrar, predecessor, end));
             let fields = entry.fields;
             self.listed.insert(name, Listed { fields, replaced });
         }
@@ -81,9 +81,9 @@ impl Reconciler {
 
     /// Reports the entries that the cluster refuses; the next update tries them again. Returns if it has refused all.
     /// The future may be dropped.
-    pub(super) async fn refused_entirely(&mut self) -> Error {
+    pub(super) async fn all_rejected(&mut self) -> Error {
         while let Some(ended) = self.tasks.join_next().await {
-            let Ok(Some(Refusal {
+            let Ok(Some(Rejection {
                 name,
                 error,
                 predecessor,
@@ -113,7 +113,7 @@ impl Reconciler {
     }
 
     /// Withdraws all endpoints, and ends their leases.
-    pub(super) async fn leave(mut self) {
+    pub(super) async fn shutdown(mut self) {
         self.listed.clear();
         while self.tasks.join_next().await.is_some() {}
         // A lease that cannot be revoked expires.
@@ -122,15 +122,15 @@ impl Reconciler {
 }
 
 /// Keeps one endpoint registered until `end`. Its predecessor stays until the cluster has accepted this one.
-async fn keep(
+async fn keep_registered(
     name: Name,
     mut registrar: Registrar,
     mut predecessor: Option<Listed>,
     end: oneshot::Receiver<()>,
-) -> Option<Refusal> {
+) -> Option<Rejection> {
     let keeping = async {
-        if let Err(refusal) = registrar.register().await {
-            return refusal;
+        if let Err(rejection) = registrar.register().await {
+            return rejection;
         }
         if let Some(predecessor) = predecessor.take() {
             let _ = predecessor.replaced.send(());
@@ -139,7 +139,7 @@ async fn keep(
     };
     let ended = tokio::select! {
         ended = end => ended,
-        error = keeping => return Some(Refusal { name, error, predecessor }),
+        error = keeping => return Some(Rejection { name, error, predecessor }),
     };
     // A replaced registration is dropped without a notice, because its address stays.
     if ended.is_err() {

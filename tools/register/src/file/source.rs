@@ -35,7 +35,7 @@ impl Source {
     /// Reads and parses the file.
     ///
     /// # Errors
-    /// The mistake, after the file's name and its line.
+    /// The error, after the file's name and its line.
     pub(super) async fn load(&mut self) -> Result<Entries, String> {
         let content = self.read().await;
         self.parse(content).await
@@ -66,7 +66,7 @@ impl Source {
             format!("{name}:{line}: the text is neither UTF-8 nor UTF-16")
         })?;
         match spawn_blocking(move || format::parse(&text)).await {
-            Ok(parsed) => parsed.map_err(|mistake| format!("{name}:{mistake}")),
+            Ok(parsed) => parsed.map_err(|error| format!("{name}:{error}")),
             Err(error) => Err(format!("{name}: {error}")),
         }
     }

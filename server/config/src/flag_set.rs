@@ -11,7 +11,7 @@ use crate::value::{self, Kind};
 
 /// The flag values, and warnings for the log.
 #[derive(Debug)]
-pub struct Given {
+pub struct FlagSet {
     table: Table,
     /// The values of each flag in the order in which they were given.
     values: BTreeMap<&'static str, Vec<Value>>,
@@ -51,20 +51,20 @@ pub enum Origin {
 
 /// Why the member does not start. The variants have different exit codes, as in etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum ConfigError {
     /// The command line cannot be parsed. The exit code is 2.
     Usage(String),
     /// The flags are valid on their own, but the member cannot start with them. The exit code is 1.
     Invalid(String),
 }
 
-impl From<String> for Refusal {
-    fn from(sentence: String) -> Self {
-        Self::Invalid(sentence)
+impl From<String> for ConfigError {
+    fn from(message: String) -> Self {
+        Self::Invalid(message)
     }
 }
 
-impl Given {
+impl FlagSet {
     /// Starts without values for the flags of `table`.
     pub(crate) fn new(table: Table) -> Self {
         Self {
@@ -85,7 +85,12 @@ impl Given {
     /// # Errors
     /// The value has the wrong type or asks for a missing feature, or the flag is already set under
     /// another name.
-    pub(crate) fn take(&mut self, name: &str, text: &str, origin: Origin) -> Result<bool, Refusal> {
+    pub(crate) fn take(
+        &mut self,
+        name: &str,
+        text: &str,
+        origin: Origin,
+    ) -> Result<bool, ConfigError> {
         let Some((written, flag)) = self.table.find(name) else {
             return Ok(false);
         };
@@ -93,7 +98,7 @@ impl Given {
         let name = written.strip_prefix("experimental-").unwrap_or(written);
         let earlier = self.written.insert(name, written);
         match earlier {
-            Some(other) if other != written => return Err(both(name, other, written)),
+            Some(other) if other != written => return Err(conflict(name, other, written)),
             _ => {}
         }
         match flag.effect {
@@ -112,21 +117,21 @@ impl Given {
             }
             Effect::Missing(_) if text == flag.default_text() => {}
             Effect::Missing(feature) => {
-                let sentence = format!("--{written}={text}: this version has no {feature}");
-                return Err(sentence.into());
+                let message = format!("--{written}={text}: this version has no {feature}");
+                return Err(message.into());
             }
         }
         Ok(true)
     }
 
-    /// Resolves the relative paths of certificates, keys and directories against `folder`.
-    pub(crate) fn resolve_paths(&mut self, folder: &Path) {
+    /// Resolves the relative paths of certificates, keys and directories against `directory`.
+    pub(crate) fn resolve_paths(&mut self, directory: &Path) {
         const ENDINGS: [&str; 5] = ["-file", "-dir", "-cacert", "-cert", "-key"];
-        let flags = self.values.iter_mut();
-        let paths = flags.filter(|(name, _)| ENDINGS.iter().any(|ending| name.ends_with(ending)));
+        let all = self.values.iter_mut();
+        let paths = all.filter(|(name, _)| ENDINGS.iter().any(|ending| name.ends_with(ending)));
         for value in paths.flat_map(|(_, values)| values) {
             if !value.text.is_empty() {
-                value.text = folder.join(&value.text).to_string_lossy().into_owned();
+                value.text = directory.join(&value.text).to_string_lossy().into_owned();
             }
         }
     }
@@ -135,7 +140,7 @@ impl Given {
     ///
     /// # Errors
     /// Both flags are set, or the file cannot be read. The message omits the value, which may be the password itself.
-    pub(crate) fn read_password_files(&mut self) -> Result<(), Refusal> {
+    pub(crate) fn read_password_files(&mut self) -> Result<(), ConfigError> {
         for name in ["standby-password", "discovery-password"] {
             let Some(file) = self.text(&format!("{name}-file")) else {
                 continue;
@@ -182,7 +187,7 @@ impl Given {
         &self,
         name: &str,
         mut read: impl FnMut(&str) -> Result<T, String>,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, ConfigError> {
         let mut last = None;
         for value in self.values.get(name).into_iter().flatten() {
             let Value {
@@ -191,7 +196,7 @@ impl Given {
                 origin,
             } = value;
             let parsed =
-                read(text).map_err(|why| unreadable(written, Kind::Text, text, *origin, &why));
+                read(text).map_err(|why| invalid_value(written, Kind::Text, text, *origin, &why));
             last = Some(parsed?);
         }
         match last {
@@ -204,7 +209,7 @@ impl Given {
     ///
     /// # Errors
     /// The flag has another type.
-    pub fn switch(&self, name: &str) -> Result<bool, Refusal> {
+    pub fn switch(&self, name: &str) -> Result<bool, ConfigError> {
         self.parse(name, value::switch)
     }
 
@@ -241,8 +246,8 @@ impl Given {
 }
 
 /// Returns etcd's message for a flag that was set under two names.
-fn both(name: &str, one: &str, other: &str) -> Refusal {
-    Refusal::Invalid(format!(
+fn conflict(name: &str, one: &str, other: &str) -> ConfigError {
+    ConfigError::Invalid(format!(
         "cannot set --{one} and --{other} at the same time, please use --{name} only"
     ))
 }
@@ -251,12 +256,12 @@ fn both(name: &str, one: &str, other: &str) -> Refusal {
 ///
 /// # Errors
 /// Go's message.
-pub fn check(name: &str, kind: Kind, text: &str, origin: Origin) -> Result<(), Refusal> {
+pub fn check(name: &str, kind: Kind, text: &str, origin: Origin) -> Result<(), ConfigError> {
     // etcd does not check these in its configuration file.
     if matches!((kind, origin), (Kind::Choice(_), Origin::File)) {
         return Ok(());
     }
-    value::check(kind, text).map_err(|why| unreadable(name, kind, text, origin, &why))
+    value::check(kind, text).map_err(|why| invalid_value(name, kind, text, origin, &why))
 }
 
 /// Returns the name of a flag's environment variable.
@@ -265,19 +270,21 @@ pub fn variable(name: &str) -> String {
 }
 
 /// Returns Go's message for a value that cannot be parsed.
-fn unreadable(name: &str, kind: Kind, text: &str, origin: Origin, why: &str) -> Refusal {
+fn invalid_value(name: &str, kind: Kind, text: &str, origin: Origin, why: &str) -> ConfigError {
     match (origin, kind) {
         (Origin::Flag, Kind::Switch) => {
-            Refusal::Usage(format!("invalid boolean value {text:?} for -{name}: {why}"))
+            ConfigError::Usage(format!("invalid boolean value {text:?} for -{name}: {why}"))
         }
         (Origin::Flag, _) => {
-            Refusal::Usage(format!("invalid value {text:?} for flag -{name}: {why}"))
+            ConfigError::Usage(format!("invalid value {text:?} for flag -{name}: {why}"))
         }
-        (Origin::Variable, _) => Refusal::Invalid(format!(
+        (Origin::Variable, _) => ConfigError::Invalid(format!(
             "invalid value {text:?} for {}: {why}",
             variable(name)
         )),
-        (Origin::File, _) => Refusal::Invalid(format!("invalid value {text:?} for {name}: {why}")),
+        (Origin::File, _) => {
+            ConfigError::Invalid(format!("invalid value {text:?} for {name}: {why}"))
+        }
     }
 }
 
@@ -286,8 +293,8 @@ mod tests {
     use super::*;
     use crate::flags::TABLE;
 
-    fn taken(name: &str, text: &str) -> Result<bool, Refusal> {
-        Given::new(TABLE).take(name, text, Origin::Flag)
+    fn taken(name: &str, text: &str) -> Result<bool, ConfigError> {
+        FlagSet::new(TABLE).take(name, text, Origin::Flag)
     }
 
     #[test]
@@ -296,7 +303,7 @@ mod tests {
         assert_eq!(taken("logger", "zap"), Ok(true));
         assert_eq!(
             taken("discovery", "x"),
-            Err(Refusal::Invalid(
+            Err(ConfigError::Invalid(
                 "--discovery=x: this version has no discovery through etcd's v2 API; use --discovery-endpoints"
                     .into()
             ))
@@ -308,13 +315,13 @@ mod tests {
     fn a_flag_without_effect_must_still_have_a_valid_value() {
         assert_eq!(
             taken("snapshot-count", "ten"),
-            Err(Refusal::Usage(
+            Err(ConfigError::Usage(
                 "invalid value \"ten\" for flag -snapshot-count: parse error".into()
             ))
         );
         assert_eq!(
             taken("pre-vote", "maybe"),
-            Err(Refusal::Usage(
+            Err(ConfigError::Usage(
                 "invalid boolean value \"maybe\" for -pre-vote: parse error".into()
             ))
         );
@@ -336,13 +343,13 @@ mod tests {
                 _ => "1",
             };
             for (first, second) in [(*name, twin), (twin, *name)] {
-                let mut given = Given::new(TABLE);
+                let mut flags = FlagSet::new(TABLE);
                 for _ in 0..2 {
-                    assert_eq!(given.take(first, value, Origin::Flag), Ok(true));
+                    assert_eq!(flags.take(first, value, Origin::Flag), Ok(true));
                 }
                 assert_eq!(
-                    given.take(second, value, Origin::Variable),
-                    Err(Refusal::Invalid(format!(
+                    flags.take(second, value, Origin::Variable),
+                    Err(ConfigError::Invalid(format!(
                         "cannot set --{first} and --{second} at the same time, please use --{name} only"
                     )))
                 );

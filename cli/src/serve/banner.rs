@@ -4,7 +4,7 @@
 use std::io::{self, Write as _};
 use std::path::{self, Path, PathBuf};
 
-use keystead_config::Given;
+use keystead_config::FlagSet;
 use keystead_server::Config;
 use keystead_server::config::ClusterState;
 use keystead_server::config::{Encryption, ListenAddress};
@@ -20,8 +20,8 @@ const LOG_FLAGS: [&str; 4] = [
 /// The port at which `keystead` looks for a member by default.
 const DEFAULT_PORT: u16 = 2379;
 
-/// The facts of a greeting.
-pub struct Greeting {
+/// The facts of a banner.
+pub struct Banner {
     name: String,
     data_dir: PathBuf,
     /// Whether the member may have to wait for others before it serves clients.
@@ -36,14 +36,14 @@ pub struct Greeting {
     tls_options: String,
     /// Whether every client needs a user's certificate, as in a cluster of `keystead init`.
     needs_profile: bool,
-    page: Page,
+    web_ui: WebUi,
     /// Whether the log has warnings only, because no flag configures it.
     pub quiets_log: bool,
 }
 
-/// How a person gets to the page.
+/// How to reach the web UI.
 #[derive(Clone, Copy)]
-enum Page {
+enum WebUi {
     Off,
     /// The addresses for clients serve it, if a browser can reach them.
     AtClientAddresses,
@@ -51,25 +51,25 @@ enum Page {
     ByCommand,
 }
 
-impl Page {
-    fn of(config: &Config) -> Page {
+impl WebUi {
+    fn of(config: &Config) -> WebUi {
         let needs_certificate = config.client_tls.as_ref().is_some_and(needs_certificate);
         if config.requires_auth {
-            Page::ByCommand
+            WebUi::ByCommand
         } else if !config.serves_ui() {
-            Page::Off
+            WebUi::Off
         } else if needs_certificate || !config.listen_client_http.is_empty() {
-            Page::ByCommand
+            WebUi::ByCommand
         } else {
-            Page::AtClientAddresses
+            WebUi::AtClientAddresses
         }
     }
 }
 
-impl Greeting {
+impl Banner {
     /// Describes the member that `config` starts. Returns `None` if no person reads its messages: outside of a terminal, and if
     /// it is called as `etcd`, because programs may read etcd's log even there.
-    pub fn of(program: &str, given: &Given, config: &Config, in_terminal: bool) -> Option<Self> {
+    pub fn of(program: &str, flags: &FlagSet, config: &Config, in_terminal: bool) -> Option<Self> {
         if !in_terminal || program == "etcd" {
             return None;
         }
@@ -88,9 +88,9 @@ impl Greeting {
                 .client_tls
                 .as_ref()
                 .map_or_else(String::new, |tls| tls_options(config, tls)),
-            page: Page::of(config),
+            web_ui: WebUi::of(config),
             needs_profile: config.requires_auth,
-            quiets_log: LOG_FLAGS.iter().all(|flag| given.get(flag).is_none()),
+            quiets_log: LOG_FLAGS.iter().all(|flag| flags.get(flag).is_none()),
         })
     }
 
@@ -111,7 +111,7 @@ impl Greeting {
         })
     }
 
-    /// Prints the greeting of a member that serves clients at `addresses`.
+    /// Prints the banner of a member that serves clients at `addresses`.
     pub fn print_ready(&self, addresses: &[ListenAddress]) {
         print(&self.text(addresses));
     }
@@ -133,16 +133,16 @@ impl Greeting {
             urls.join(" and "),
             self.data_dir.display(),
             self.command(addresses),
-            self.page_line(addresses),
+            self.web_ui_line(addresses),
         )
     }
 
-    fn page_line(&self, addresses: &[ListenAddress]) -> String {
+    fn web_ui_line(&self, addresses: &[ListenAddress]) -> String {
         let mut listeners = addresses.iter().zip(&self.encryption);
         let tcp = listeners.find(|(address, _)| matches!(address, ListenAddress::Tcp(_)));
-        let way = match (self.page, tcp) {
-            (Page::Off, _) => return String::new(),
-            (Page::AtClientAddresses, Some((address, encryption))) => {
+        let way = match (self.web_ui, tcp) {
+            (WebUi::Off, _) => return String::new(),
+            (WebUi::AtClientAddresses, Some((address, encryption))) => {
                 format!("{}/ui/", url(&reachable(address), *encryption))
             }
             _ => format!("{} ui", self.command(addresses)),
@@ -173,20 +173,20 @@ impl Greeting {
     }
 }
 
-/// The options for the certificates. Clients can trust a generated certificate itself. Of others, the authority is known only if
+/// The options for the certificates. Clients can trust a generated certificate itself. Of others, the CA is known only if
 /// it also signs the clients' certificates.
 fn tls_options(config: &Config, tls: &Settings) -> String {
     let generated = config.self_signed.iter().any(|it| it.pair == tls.identity);
-    let authority = match &tls.trusted_ca {
+    let ca = match &tls.trusted_ca {
         _ if generated => absolute(&tls.identity.certificate),
-        Some(authority) => absolute(authority),
+        Some(ca) => absolute(ca),
         None => PathBuf::from("CA_FILE"),
     };
     let own = match needs_certificate(tls) {
         true => " --cert YOUR_CERTIFICATE --key YOUR_KEY",
         false => "",
     };
-    format!(" --cacert {}{own}", authority.display())
+    format!(" --cacert {}{own}", ca.display())
 }
 
 fn needs_certificate(tls: &Settings) -> bool {
@@ -231,18 +231,18 @@ mod tests {
 
     use super::*;
 
-    fn parsed(args: &[&str]) -> Given {
+    fn parsed(args: &[&str]) -> FlagSet {
         let args = args.iter().map(|arg| (*arg).to_owned());
         keystead_config::read("serve", args, std::iter::empty()).expect("known flags")
     }
 
-    fn in_terminal(config: &Config) -> Greeting {
-        let greeting = Greeting::of("keystead", &parsed(&[]), config, true);
-        greeting.expect("a person is there")
+    fn in_terminal(config: &Config) -> Banner {
+        let banner = Banner::of("keystead", &parsed(&[]), config, true);
+        banner.expect("a person is there")
     }
 
-    /// The greeting of a member that listens at `address`, without its second line.
-    fn greeting(config: Config, address: &str, encryption: Encryption) -> Vec<String> {
+    /// The banner of a member that listens at `address`, without its second line.
+    fn banner(config: Config, address: &str, encryption: Encryption) -> Vec<String> {
         let address = match address.strip_prefix("unix:") {
             Some(path) => ListenAddress::Unix(path.into()),
             None => ListenAddress::Tcp(address.parse().expect("an address")),
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn the_greeting_names_the_address_and_a_command_that_reaches_it() {
+    fn the_banner_names_the_address_and_a_command_that_reaches_it() {
         let tls = |trusted_ca: Option<&str>| Config {
             client_tls: Some(Settings {
                 trusted_ca: trusted_ca.map(PathBuf::from),
@@ -321,41 +321,41 @@ mod tests {
             ),
         ];
         for (config, address, encryption, url, options) in cases {
-            let lines = greeting(config, address, encryption);
+            let lines = banner(config, address, encryption);
             assert_eq!(lines[0], format!("Member m1 serves clients at {url}"));
             let command = format!("keystead{options} put greeting hello");
             assert_eq!(lines[1], format!("Try it from another terminal: {command}"));
-            let page = match address.starts_with("unix:") || options.contains("--cert") {
+            let web_ui = match address.starts_with("unix:") || options.contains("--cert") {
                 true => format!("keystead{options} ui"),
                 false => format!("{}/ui/", url.replace("0.0.0.0", "127.0.0.1")),
             };
-            assert_eq!(lines[2], format!("Open the web UI: {page}"));
+            assert_eq!(lines[2], format!("Open the web UI: {web_ui}"));
         }
     }
 
     #[test]
-    fn a_member_without_the_page_prints_no_link() {
+    fn a_member_without_the_web_ui_prints_no_link() {
         let config = Config {
             ui: false,
             ..Config::default()
         };
-        let lines = greeting(config, "127.0.0.1:2379", Encryption::Off);
+        let lines = banner(config, "127.0.0.1:2379", Encryption::Off);
         assert!(lines[2].starts_with("Ctrl-C"), "{lines:?}");
     }
 
     #[test]
-    fn programs_get_no_greeting_and_a_configured_log_stays_as_it_is() {
-        let (config, given) = (Config::default(), parsed(&[]));
-        assert!(Greeting::of("keystead", &given, &config, false).is_none());
-        assert!(Greeting::of("etcd", &given, &config, true).is_none());
+    fn programs_get_no_banner_and_a_configured_log_stays_as_it_is() {
+        let (config, flags) = (Config::default(), parsed(&[]));
+        assert!(Banner::of("keystead", &flags, &config, false).is_none());
+        assert!(Banner::of("etcd", &flags, &config, true).is_none());
         assert!(in_terminal(&config).quiets_log);
-        let given = parsed(&["--log-level=info"]);
-        let greeting = Greeting::of("keystead", &given, &config, true);
-        assert!(greeting.is_some_and(|greeting| !greeting.quiets_log));
+        let flags = parsed(&["--log-level=info"]);
+        let banner = Banner::of("keystead", &flags, &config, true);
+        assert!(banner.is_some_and(|banner| !banner.quiets_log));
     }
 
     #[test]
-    fn only_members_of_a_cluster_tell_that_they_may_wait() {
+    fn only_members_of_a_cluster_report_that_they_may_wait() {
         let cause = |initial_cluster: Option<&str>, joins| {
             let config = Config {
                 name: "m1".to_owned(),

@@ -18,7 +18,7 @@ use keystead_server::tls::Validity;
 use keystead_status::Report;
 
 /// A result, with the arguments that its text repeats.
-pub enum Answer<'a> {
+pub enum Response<'a> {
     /// The result of `put`.
     Put(&'a PutResult),
     /// The result of `get`.
@@ -160,7 +160,7 @@ pub enum Answer<'a> {
     /// The result of `services`.
     Services(&'a [Service]),
     /// The result of `status`.
-    Verdict(&'a Report),
+    ClusterStatus(&'a Report),
     /// The result of `maintenance list`.
     Marks(&'a [MaintenanceMark]),
     /// The result of `standby status`.
@@ -175,10 +175,10 @@ pub enum Answer<'a> {
     Resumed(&'a ResumeResponse),
 }
 
-impl Answer<'_> {
+impl Response<'_> {
     /// Whether this is a result of etcdctl that can contain stored text, which scripts expect byte for byte.
     pub(super) fn is_exact_in_pipes(&self) -> bool {
-        use Answer::*;
+        use Response::*;
         let has_keys = matches!(
             self,
             Put(_) | Range(_) | Delete(_) | Txn(_) | Watch(_) | TimeToLive { .. }

@@ -12,7 +12,7 @@ const FORMS: &str =
 
 /// A point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct Timestamp {
     /// The time.
     pub time: DateTime<Utc>,
     /// Whether the same text means this time on every host and every day.
@@ -23,12 +23,12 @@ pub struct Moment {
 ///
 /// # Errors
 /// The text has none of these forms, or its date, its zone or daylight saving time makes it ambiguous.
-pub fn parse(text: &str) -> Result<Moment, String> {
+pub fn parse(text: &str) -> Result<Timestamp, String> {
     let (time, is_universal) = (
         parse_at(text, &Local::now())?,
         parse_universal(text).is_some(),
     );
-    Ok(Moment { time, is_universal })
+    Ok(Timestamp { time, is_universal })
 }
 
 /// Like [`parse`], but only for a text that means the same time on every host and every day.

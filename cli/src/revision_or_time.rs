@@ -7,28 +7,28 @@ use keystead_client::Client;
 use keystead_history::{Error, revision_at};
 
 use crate::command_error::{CommandError, Exit, Result};
-use crate::moment;
+use crate::timestamp;
 
 /// A time may be this far ahead, because clocks differ. A later one is a mistake, such as yesterday's 23:50 without its date.
 const CLOCK_TOLERANCE: TimeDelta = TimeDelta::minutes(1);
 
 /// A revision or a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Past {
+pub enum RevisionOrTime {
     /// A plain number.
     Revision(i64),
-    /// Anything that [`moment::parse`] takes.
+    /// Anything that [`timestamp::parse`] takes.
     Time(DateTime<Utc>),
 }
 
-impl FromStr for Past {
+impl FromStr for RevisionOrTime {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         if let Ok(revision) = text.trim().parse() {
             return Ok(Self::Revision(revision));
         }
-        let time = moment::parse(text)?.time;
+        let time = timestamp::parse(text)?.time;
         if time > Utc::now() + CLOCK_TOLERANCE {
             return Err(format!("{time} is in the future"));
         }
@@ -36,7 +36,7 @@ impl FromStr for Past {
     }
 }
 
-impl Past {
+impl RevisionOrTime {
     /// Returns the revision. A time resolves to the last revision created at or before it.
     ///
     /// # Errors

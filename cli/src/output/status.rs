@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use anstyle::AnsiColor;
-use keystead_status::{Cluster, Finding, Member, Report, State, Tone, percent};
+use keystead_status::{Cluster, Finding, Member, Report, Severity, State, percent};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
@@ -49,11 +49,11 @@ pub(super) fn lines(out: &mut Output, printer: &Printer, report: &Report) -> io:
 }
 
 fn finding(out: &mut Output, printer: &Printer, finding: &Finding) -> io::Result<()> {
-    let (label, colour) = match finding.tone {
-        Tone::Bad => ("PROBLEM", AnsiColor::Red),
-        Tone::Warning => ("WARNING", AnsiColor::Yellow),
-        Tone::Neutral => ("UNKNOWN", AnsiColor::Yellow),
-        Tone::Good => ("OK", AnsiColor::Green),
+    let (label, colour) = match finding.severity {
+        Severity::Bad => ("PROBLEM", AnsiColor::Red),
+        Severity::Warning => ("WARNING", AnsiColor::Yellow),
+        Severity::Neutral => ("UNKNOWN", AnsiColor::Yellow),
+        Severity::Good => ("OK", AnsiColor::Green),
     };
     out.styled(printer.style(colour.on_default().bold()), label.as_bytes())?;
     writeln!(out, ": {}", finding.sentence)?;
@@ -110,7 +110,7 @@ fn aligned(out: &mut Output, rows: &[[String; COLUMNS.len()]]) -> io::Result<()>
 pub(super) fn json(report: &Report) -> String {
     let findings = report.findings.iter().map(|finding| {
         json!({
-            "tone": finding.tone.name(),
+            "tone": finding.severity.name(),
             "sentence": finding.sentence,
             "advice": finding.advice,
             "commands": finding.commands,
