@@ -136,9 +136,9 @@ async fn save(args: &[String], context: Context) -> Result<()> {
         // A linearizable read leaves the client connected to a member that is current.
         context.client.members().await?;
     } else if context.endpoints.len() != 1 {
-        let non_empty = context.endpoints.join(" ");
+        let endpoints = context.endpoints.join(" ");
         let message =
-            format!("snapshot must be requested to one selected node, not multiple [{non_empty}]");
+            format!("snapshot must be requested to one selected node, not multiple [{endpoints}]");
         return Err(CommandError::new(Exit::Interrupted, message));
     }
     let bar = bytes_bar();

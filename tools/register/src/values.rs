@@ -16,8 +16,8 @@ pub struct AddressProblem {
     pub is_certain: bool,
 }
 
-/// Checks that callers can reach an address.
-/// People often give the address on which the program listens, or build one from a variable that is not set.
+/// Checks that callers can reach an address. People often give the one on which the program listens, or build
+/// one from a variable that is not set.
 pub fn validate_address(address: &str) -> Result<(), AddressProblem> {
     let Err(bad) = address.parse::<Location>() else {
         return Ok(());
