@@ -52,28 +52,71 @@ impl Client {
             let Some(record) = Record::read(&kv.value) else {
                 continue;
             };
-            let state = match record.result {
-                Some(result) => JobState::Finished(result),
-                None if self.is_alive(record.alive).await? => JobState::Running,
-                None => JobState::Died,
-            };
-            let skipped = record.backlog.unwrap_or_default().skipped;
-            let mut skipped: Vec<_> = skipped.into_iter().filter_map(time).collect();
-            skipped.sort_unstable();
-            jobs.push(JobStatus {
-                name: kv.key.slice(PREFIX.len()..),
-                process: record.process,
-                every: Duration::from_secs(record.every_secs),
-                state,
-                cron: record.cron,
-                skipped,
-            });
+            let is_alive = record.result.is_none() && self.is_alive(record.alive).await?;
+            jobs.push(status(kv.key.slice(PREFIX.len()..), record, is_alive));
         }
         Ok(jobs)
+    }
+}
+
+fn status(name: Bytes, record: Record, is_alive: bool) -> JobStatus {
+    let state = match record.result {
+        Some(result) => JobState::Finished(result),
+        None if is_alive => JobState::Running,
+        None => JobState::Died,
+    };
+    let skipped = record.backlog.unwrap_or_default().skipped;
+    let mut skipped: Vec<_> = skipped.into_iter().filter_map(time).collect();
+    skipped.sort_unstable();
+    JobStatus {
+        name,
+        process: record.process,
+        every: Duration::from_secs(record.every_secs),
+        state,
+        cron: record.cron,
+        skipped,
     }
 }
 
 fn time(tick: i64) -> Option<SystemTime> {
     let secs = u64::try_from(tick).ok()?;
     (secs <= MAX_UNIX_SECS).then(|| UNIX_EPOCH + Duration::from_secs(secs))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    fn describe(job: JobStatus) -> String {
+        let state = match job.state {
+            JobState::Running => "running".to_owned(),
+            JobState::Died => "died".to_owned(),
+            JobState::Finished(it) => {
+                let secs = it.took.as_secs_f64();
+                format!("exit {} after {secs} s: {}", it.exit_code, it.output)
+            }
+        };
+        let every = format!("every {}", job.every.as_secs());
+        let schedule = job.cron.unwrap_or(every);
+        let mut parts = vec![format!("{} {schedule}: {state}", job.process.host)];
+        for tick in job.skipped {
+            let since_epoch = tick.duration_since(UNIX_EPOCH).unwrap_or_default();
+            parts.push(since_epoch.as_secs().to_string());
+        }
+        parts.join(", skipped ")
+    }
+
+    /// The web UI runs the same cases. `alive` says whether the lease of the run exists.
+    #[test]
+    fn jobs_are_listed_from_their_records() {
+        let table = include_str!("../../tests/jobs.json");
+        for case in serde_json::from_str::<Vec<Value>>(table).expect("the table is JSON") {
+            let record = Record::read(case["record"].to_string().as_bytes());
+            let job = record.map(|record| status(Bytes::new(), record, case["alive"] == true));
+            let listed = job.map(describe);
+            assert_eq!(listed.as_deref(), case["listed"].as_str(), "{case}");
+        }
+    }
 }

@@ -219,109 +219,55 @@ fn queue(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
 
-    /// The holders and the waiters by the last part of their keys, for keys in the order of their creation.
-    fn listed(kvs: &[(&'static str, i64, &str)]) -> Vec<String> {
-        let mut stored = Vec::new();
-        for (revision, (key, lease, sharing)) in kvs.iter().enumerate() {
-            let value = match *sharing {
-                "" => String::new(),
-                sharing => {
-                    format!(r#"{{"host":"a","program":"b","pid":1,"since":1,"sharing":{sharing}}}"#)
-                }
-            };
-            let kv = KeyValue {
-                key: Bytes::from_static(key.as_bytes()),
-                value: value.into(),
-                lease: *lease,
-                create_revision: revision as i64 + 1,
-                ..KeyValue::default()
-            };
-            stored.push(kv);
-        }
-        stored.sort_by_key(|kv| kv.key.clone());
-        let mut queues = Queues::default();
-        stored.iter().for_each(|kv| queues.add_entry(kv));
-        stored.iter().for_each(|kv| queues.add_other(kv));
-        let tokens = |clients: Vec<LockClient>| {
-            let tokens = clients.iter().map(|client| client.fencing_token);
-            tokens.collect::<Vec<_>>()
+    #[derive(serde::Deserialize)]
+    struct Case {
+        name: String,
+        /// The key, its lease in hex and its value, in the order of creation from revision 1.
+        keys: Vec<(String, String, Value)>,
+        /// The name, the fencing tokens of the holders and of the waiters, and the blockers.
+        locks: Vec<String>,
+    }
+
+    fn describe(lock: &LockQueue) -> String {
+        let tokens = |clients: &[LockClient]| {
+            let tokens = Vec::from_iter(clients.iter().map(|it| it.fencing_token.to_string()));
+            format!("[{}]", tokens.join(","))
         };
-        let locks = queues.into_locks().into_iter().map(|lock| {
-            let blockers = lock
-                .blockers
-                .iter()
-                .map(|key| format!(" {}", key.escape_ascii()));
-            let name = String::from_utf8_lossy(&lock.name).into_owned();
-            format!(
-                "{name} {:?} {:?}",
-                tokens(lock.holders),
-                tokens(lock.waiters)
-            ) + &String::from_iter(blockers)
-        });
-        locks.collect()
+        let name = lock.name.escape_ascii().to_string();
+        let mut words = vec![name, tokens(&lock.holders), tokens(&lock.waiters)];
+        words.extend(lock.blockers.iter().map(|it| it.escape_ascii().to_string()));
+        words.join(" ")
     }
 
+    /// The web UI runs the same cases.
     #[test]
-    fn the_oldest_key_holds_a_lock() {
-        let keys = [("x/2b", 0x2b, ""), ("x/2a", 0x2a, ""), ("y/2a-1", 0x2a, "")];
-        assert_eq!(listed(&keys), ["x [1] [2]", "y [3] []"]);
-    }
-
-    #[test]
-    fn permits_and_readers_share_a_lock() {
-        let permits = r#"{"permits":2}"#;
-        let semaphore =
-            [1, 2, 3].map(|lease| (["", "s/1", "s/2", "s/3"][lease], lease as i64, permits));
-        assert_eq!(listed(&semaphore), ["s [1, 2] [3]"]);
-        let (read, write) = (r#""read""#, r#""write""#);
-        let rwlock = [
-            ("t/read/1", 1, read),
-            ("t/read/1736000000000000000", 2, ""),
-            ("t/write/3", 3, write),
-            ("t/read/4", 4, read),
-        ];
-        assert_eq!(listed(&rwlock), ["t [1, 2] [3, 4]"]);
-        assert_eq!(listed(&rwlock[2..]), ["t [1] [2]"]);
-    }
-
-    #[test]
-    fn a_client_behind_another_key_or_a_smaller_limit_is_a_waiter() {
-        let stored = [
-            ("x/last-run", 0, ""),
-            ("x/2a", 0x2a, ""),
-            ("x/later", 0, ""),
-        ];
-        assert_eq!(listed(&stored), ["x [] [2] x/last-run"]);
-        let nested = [("x/y/2b", 0x2b, ""), ("x/2a", 0x2a, "")];
-        assert_eq!(listed(&nested), ["x [] [2] x/y/2b", "x/y [1] []"]);
-        let (two, five) = (r#"{"permits":2}"#, r#"{"permits":5}"#);
-        let semaphore = [("s/1", 1, two), ("s/2", 2, five), ("s/3", 3, five)];
-        assert_eq!(listed(&semaphore), ["s [1, 2] [3]"]);
-    }
-
-    #[test]
-    fn a_holder_stays_listed_during_a_handover() {
-        let keys = [
-            ("x/2a", handover_lease(1), ""),
-            ("x/2b", 0x2b, ""),
-            ("t/read/1736000000000000000", handover_lease(3), ""),
-        ];
-        assert_eq!(listed(&keys), ["t [3] []", "x [1] [2]"]);
-    }
-
-    #[test]
-    fn other_keys_are_no_locks() {
-        let others = [
-            ("x/2a", 0, ""),
-            ("x/2a", 0x2b, ""),
-            ("x/2ab", 0x2a, ""),
-            ("2a", 0x2a, ""),
-            ("x/1736000000000000000", 0x2a, ""),
-            ("read/1736000000000000000", 0x2a, ""),
-            ("x/", 0x2a, ""),
-        ];
-        assert_eq!(listed(&others), Vec::<String>::new());
+    fn locks_are_listed_from_the_keys_of_their_queues() {
+        let table = include_str!("../../tests/locks.json");
+        for case in serde_json::from_str::<Vec<Case>>(table).expect("the table is valid") {
+            let mut stored = Vec::new();
+            for (create_revision, (key, lease, value)) in (1..).zip(case.keys) {
+                let value = match value {
+                    Value::String(text) => text,
+                    json => json.to_string(),
+                };
+                stored.push(KeyValue {
+                    key: key.into(),
+                    value: value.into(),
+                    lease: i64::from_str_radix(&lease, 16).expect("the lease is in hex"),
+                    create_revision,
+                    ..KeyValue::default()
+                });
+            }
+            stored.sort_by_key(|kv| kv.key.clone());
+            let mut queues = Queues::default();
+            stored.iter().for_each(|kv| queues.add_entry(kv));
+            stored.iter().for_each(|kv| queues.add_other(kv));
+            let listed = Vec::from_iter(queues.into_locks().iter().map(describe));
+            assert_eq!(listed, case.locks, "{}", case.name);
+        }
     }
 }

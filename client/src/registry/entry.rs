@@ -399,27 +399,6 @@ mod tests {
     }
 
     #[test]
-    fn the_service_is_the_key_without_its_address() {
-        for (key, address, service) in [
-            ("svc/api/a:1", "a:1", Some("svc/api")),
-            ("svc/api/a:1#2a-1", "a:1", Some("svc/api")),
-            ("svc/api/http://a/b#c", "http://a/b#c", Some("svc/api")),
-            ("svc/api/http://a/b#c#2a", "http://a/b#c", Some("svc/api")),
-            ("svc/api/named-in-go", "a:1", Some("svc/api")),
-            ("svc/a:1#x/named-in-go", "a:1", Some("svc/a:1#x")),
-            ("a:1", "a:1", None),
-        ] {
-            let value = json!({"Addr": address}).to_string();
-            let entry = RegistryEntry::decode(key.as_bytes(), value.as_bytes());
-            assert_eq!(
-                entry.map(|it| it.service),
-                service.map(Bytes::from),
-                "{key}"
-            );
-        }
-    }
-
-    #[test]
     fn a_failing_endpoint_is_decoded_again_and_is_not_healthy() {
         let (endpoint, process) = (Endpoint::new("a:1"), Process::current("api"));
         let failure = CheckFailure {

@@ -87,3 +87,62 @@ impl Service {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use keystead_proto::mvccpb::KeyValue;
+    use serde_json::Value;
+
+    use super::*;
+    use crate::{MaintenanceMark, MaintenanceTarget};
+
+    #[derive(serde::Deserialize)]
+    struct Case {
+        name: String,
+        /// The keys with their values, the oldest first.
+        keys: Vec<(String, Value)>,
+        /// The endpoints and the hosts in maintenance, sorted.
+        listed: Vec<String>,
+    }
+
+    fn describe(entry: RegistryEntry) -> String {
+        let state = match (&entry.failure, entry.endpoint.zone()) {
+            (Some(it), _) if it.maintenance => it.reason.replace("in maintenance:", "maintenance"),
+            (Some(it), _) => format!("failing {}", it.reason),
+            (None, Some(zone)) => format!("healthy zone: {zone}"),
+            (None, None) => "healthy".to_owned(),
+        };
+        let service = entry.service.escape_ascii();
+        format!("{service} {} {state}", entry.endpoint.address)
+    }
+
+    /// The web UI runs the same cases.
+    #[test]
+    fn services_are_listed_from_the_keys_of_the_registry() {
+        let table = include_str!("../../tests/services.json");
+        for case in serde_json::from_str::<Vec<Case>>(table).expect("the table is valid") {
+            let (mut services, mut listed) = (BTreeMap::<Bytes, Addresses>::new(), Vec::new());
+            for (mod_revision, (key, value)) in (1..).zip(case.keys) {
+                let kv = KeyValue {
+                    key: key.into(),
+                    value: value.to_string().into(),
+                    mod_revision,
+                    ..KeyValue::default()
+                };
+                if let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value) {
+                    let addresses = services.entry(entry.service.clone()).or_default();
+                    addresses.add(entry, &kv);
+                } else if let Some(mark) = MaintenanceMark::decode(&kv.key, &kv.value)
+                    && let MaintenanceTarget::Host { prefix, host } = &mark.target
+                {
+                    let prefix = prefix.escape_ascii();
+                    listed.push(format!("host {prefix} {host} {}", mark.reason));
+                }
+            }
+            let entries = services.into_values().flat_map(Addresses::into_entries);
+            listed.extend(entries.map(describe));
+            listed.sort();
+            assert_eq!(listed, case.listed, "{}", case.name);
+        }
+    }
+}

@@ -8,6 +8,7 @@ mod cache;
 mod connection;
 mod discovery;
 mod fake;
+mod handover;
 mod lock;
 mod member;
 mod once;

@@ -13,7 +13,7 @@ use crate::prefix::Prefix;
 /// The writes to perform. Nothing is written until the plan is [applied](Self::apply).
 #[derive(Debug, Default)]
 pub struct Plan {
-    writes: Vec<Write>,
+    pub(crate) writes: Vec<Write>,
     report: Report,
 }
 

@@ -2,11 +2,11 @@
 
 use chrono::{DateTime, Utc};
 use keystead_backup::{Archive, Target};
-use keystead_client::{Client, Range};
+use keystead_client::{Client, KeyValue, Range};
 
 use crate::batches;
 use crate::error::Error;
-use crate::past::{self, Backup, Keys, Touched};
+use crate::point_in_time::{self, Backup, Keys, Touched};
 use crate::plan::{Action, Plan, Wanted};
 use crate::prefix::Prefix;
 use crate::service::revision_at;
@@ -41,19 +41,15 @@ impl Undo<'_> {
     /// [`Error::Cluster`].
     pub async fn revision(&self, revision: i64) -> Result<Plan, Error> {
         let keys = self.prefix.range();
-        let touched = match past::touched(self.client, &keys, revision).await {
+        let touched = match point_in_time::touched(self.client, &keys, revision).await {
             Ok(touched) => touched,
             Err(error) => self.backup(error).await?.touched(&keys, revision).await?,
         };
         let names = Vec::from_iter(touched.iter().map(|it| it.key.clone()));
         let now = batches::read(self.client, &names, 0).await?;
         let mut plan = Plan::default();
-        for (Touched { key, before, after }, now) in touched.into_iter().zip(&now) {
-            let now = now.as_ref();
-            let is_later = now.map(|kv| &kv.value) != after.as_ref();
-            let keep = Action::KeepLater(now.map(|kv| kv.mod_revision));
-            let obstacle = (is_later && !self.force).then_some(keep);
-            plan.add(Wanted::as_before(key, before), now, obstacle);
+        for (touched, now) in touched.into_iter().zip(&now) {
+            revert(&mut plan, touched, now.as_ref(), self.force);
         }
         plan.within(&self.prefix)
     }
@@ -77,7 +73,7 @@ impl Undo<'_> {
                     .await?
             }
         };
-        let now = past::keys(self.client, &self.prefix.range(), 0).await?;
+        let now = point_in_time::keys(self.client, &self.prefix.range(), 0).await?;
         let mut names = Vec::from_iter(then.keys().chain(now.keys()).cloned());
         names.sort();
         names.dedup();
@@ -96,7 +92,7 @@ impl Undo<'_> {
             When::Revision(revision) => revision,
             When::Time(time) => revision_at(self.client, time, false).await?,
         };
-        let keys = past::keys(self.client, &self.prefix.range(), revision).await?;
+        let keys = point_in_time::keys(self.client, &self.prefix.range(), revision).await?;
         Ok((keys, revision))
     }
 
@@ -113,5 +109,62 @@ impl Undo<'_> {
             archive,
             cluster_id: self.client.range(count).await?.header.cluster_id,
         })
+    }
+}
+
+/// Adds the undo of one key's change to `plan`.
+fn revert(plan: &mut Plan, touched: Touched, now: Option<&KeyValue>, force: bool) {
+    let Touched { key, before, after } = touched;
+    let is_later = now.map(|kv| &kv.value) != after.as_ref();
+    let keep = Action::KeepLater(now.map(|kv| kv.mod_revision));
+    let obstacle = (is_later && !force).then_some(keep);
+    plan.add(Wanted::as_before(key, before), now, obstacle);
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    /// A state is the key's value, mod revision and lease. It is missing if the key does not exist.
+    fn state(state: &Value) -> Option<KeyValue> {
+        Some(KeyValue {
+            value: state[0].as_str()?.to_owned().into(),
+            mod_revision: state[1].as_i64()?,
+            lease: state[2].as_i64()?,
+            ..KeyValue::default()
+        })
+    }
+
+    /// The web UI runs the same cases.
+    #[test]
+    fn an_undo_writes_only_keys_that_are_as_the_revision_left_them_and_have_no_lease() {
+        let table = include_str!("../tests/undo.json");
+        for case in serde_json::from_str::<Vec<Value>>(table).expect("the table is JSON") {
+            let touched = Touched {
+                key: "k".into(),
+                before: state(&case["before"]),
+                after: state(&case["after"]).map(|kv| kv.value),
+            };
+            let mut plan = Plan::default();
+            revert(&mut plan, touched, state(&case["now"]).as_ref(), false);
+            let write = plan.writes.first().map_or_else(String::new, |write| {
+                let operation = match &write.value {
+                    Some(value) => format!("put {}", value.escape_ascii()),
+                    None => "delete".to_owned(),
+                };
+                format!(": {operation} if modified at {}", write.expected)
+            });
+            let action = match plan.preview().items.first().map(|item| item.action) {
+                Some(Action::Create) => "create",
+                Some(Action::Update) => "update",
+                Some(Action::Delete) => "delete",
+                Some(Action::KeepLater(_)) => "later",
+                Some(Action::KeepLeased) => "leased",
+                None => "unchanged",
+            };
+            assert_eq!(case["plan"], format!("{action}{write}"), "{case}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Checks the verdict against `verdicts.json`. `server/web-ui/test/verdict.test.js` checks the page's against the same cases.
+//! Checks the verdict against `verdicts.json`. `server/web-ui/test/verdict.test.js` runs the same cases.
 //!
 //! A case lists members m1, m2 and so on, of which m1 is asked. Each has the table's `defaults`, then the case's `all`, then
 //! its own fields. A case may also list what the user's `endpoints` report, at the addresses e1, e2 and so on. Only the
@@ -129,7 +129,7 @@ fn endpoint((reported, number): (Reported, u64)) -> Endpoint {
 }
 
 fn lines(finding: Finding) -> Vec<String> {
-    let first = format!("{}: {}", finding.tone.name(), finding.sentence);
+    let first = format!("{}: {}", finding.severity.name(), finding.sentence);
     let lines = [first].into_iter().chain(finding.advice);
     lines.chain(finding.commands).collect()
 }

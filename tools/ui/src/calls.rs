@@ -20,6 +20,8 @@ const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// The release of a lock needs a lease.
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
+/// A repeated release renews that lease. A stream with one request and one response is sent like a unary call.
+const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 /// The paths whose answers differ between members.
 pub(crate) const OF_ONE_MEMBER: [&str; 3] = [
@@ -40,6 +42,7 @@ const CALLS: &[(&str, &str)] = &[
     ("/v3/kv/txn",              TXN),
     ("/v3/keystead/history/changes", CHANGES),
     ("/v3/lease/grant",         GRANT),
+    ("/v3/lease/keepalive",     KEEP_ALIVE),
     ("/v3/lease/leases",        "/etcdserverpb.Lease/LeaseLeases"),
     ("/v3/lease/timetolive",    "/etcdserverpb.Lease/LeaseTimeToLive"),
     ("/v3/cluster/member/list", "/etcdserverpb.Cluster/MemberList"),
@@ -71,7 +74,7 @@ impl Call {
         // This judges the same bytes that the cluster gets.
         let changes = match method {
             TXN => !only_reads(&TxnRequest::decode(request.clone()).map_err(Refusal::invalid)?),
-            method => method == GRANT || method == DISCONNECT,
+            method => [GRANT, KEEP_ALIVE, DISCONNECT].contains(&method),
         };
         if changes && !allows_changes {
             let message = "keystead ui changes nothing unless it is started with --allow-changes";
@@ -144,6 +147,7 @@ mod tests {
             ),
             ("/v3/kv/txn", nested),
             ("/v3/lease/grant", r#"{"TTL":5}"#),
+            ("/v3/lease/keepalive", r#"{"ID":5}"#),
             ("/v3/keystead/top/disconnect", r#"{"user":"a"}"#),
         ] {
             let call = |allowed| Call::new(path, json.as_bytes(), allowed);

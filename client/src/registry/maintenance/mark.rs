@@ -144,7 +144,7 @@ impl MaintenanceTarget {
 
 impl MaintenanceMark {
     /// `None` if the key and its value are not a mark.
-    pub(super) fn decode(key: &[u8], value: &[u8]) -> Option<MaintenanceMark> {
+    pub(in crate::registry) fn decode(key: &[u8], value: &[u8]) -> Option<MaintenanceMark> {
         let stored: Stored = serde_json::from_slice(value).ok()?;
         let (target, for_host) = match stored.address {
             Some(address) => {

@@ -108,6 +108,8 @@ export interface Responses {
     enabled?: boolean;
   };
   "lease/grant": { TTL: string };
+  /** The gateway wraps the messages of a stream in `result`, and `keystead ui` does not. */
+  "lease/keepalive": { TTL?: string; result?: { TTL?: string } };
   "lease/leases": { leases?: { ID: string }[] };
   "lease/timetolive": { TTL?: string; grantedTTL?: string; keys?: string[] };
   "cluster/member/list": {

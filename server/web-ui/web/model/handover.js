@@ -1,4 +1,5 @@
-// Takes a lock away from its holder, as `client/src/lock/handover.rs` does: its key moves to a lease that nothing renews.
+// Takes a lock away from its holder: its key moves to a lease that nothing renews. `client/tests/handovers.json` tests
+// this file and the Rust client.
 
 import { call, CallError } from "../api/gateway.js";
 
@@ -8,8 +9,13 @@ import { call, CallError } from "../api/gateway.js";
 const HANDOVER_LEASES = 0x7e1ea5ed00000000n;
 const MAX_REVISION = 1n << 40n;
 
-/** By default a holder has this many of its TTLs, so that one that is cut off has noticed too. */
+/** By default a holder has this many of its TTLs, so that a disconnected holder notices too. */
 export const DEFAULT_GRACE_TTLS = 2;
+
+/** @param {bigint} createRevision */
+export function handoverLease(createRevision) {
+  return HANDOVER_LEASES + createRevision;
+}
 
 /** @param {bigint} lease */
 export function isHandoverLease(lease) {
@@ -17,7 +23,7 @@ export function isHandoverLease(lease) {
 }
 
 /**
- * The TTL of a holder's session in seconds, or 0 if it has ended.
+ * The TTL of a holder's session in seconds, or 0 if it has expired.
  * @param {KeyValue} holder
  */
 export async function readTtl({ lease }) {
@@ -25,12 +31,12 @@ export async function readTtl({ lease }) {
 }
 
 /**
- * Tells a holder to let go within `graceSecs`. Returns the seconds that it has, or undefined if it has let go already.
+ * Notifies a holder to release within `graceSecs`. Returns the seconds that it has, or undefined if it has released.
  * @param {KeyValue} holder
  * @param {number} graceSecs
  */
 export async function takeAway({ key, createRevision }, graceSecs) {
-  const lease = HANDOVER_LEASES + createRevision;
+  const lease = handoverLease(createRevision);
   const move = { request_put: { key: btoa(key), lease, ignore_value: true } };
   // The server checks both branches and runs the empty one. So a user who may not write leaves no lease behind.
   await call("kv/txn", { failure: [move] });
@@ -41,14 +47,18 @@ export async function takeAway({ key, createRevision }, graceSecs) {
 }
 
 /**
- * Returns the seconds that the lease has left. An earlier attempt may have granted it.
+ * Returns the lease's TTL. If an earlier attempt has granted it, it is renewed, so that the holder gets all of its time.
  * @param {bigint} lease
  * @param {number} graceSecs
  */
 async function grant(lease, graceSecs) {
-  const earlier = await call("lease/timetolive", { ID: lease });
-  if (!earlier.grantedTTL) return Number((await call("lease/grant", { ID: lease, TTL: graceSecs })).TTL);
-  const secs = Number(earlier.TTL ?? 0);
-  if (secs * DEFAULT_GRACE_TTLS >= graceSecs) return secs;
-  throw new CallError("refused", `an earlier release has only ${secs} s left; try again after them`);
+  try {
+    return Number((await call("lease/grant", { ID: lease, TTL: graceSecs })).TTL);
+  } catch (error) {
+    if (!(error instanceof CallError) || error.message !== "lease already exists") throw error;
+  }
+  const renewal = await call("lease/keepalive", { ID: lease });
+  const secs = Number((renewal.result ?? renewal).TTL ?? 0);
+  if (secs > 0) return secs;
+  throw new CallError("refused", "the lease of an earlier release could not be renewed; try again");
 }

@@ -1,4 +1,5 @@
-// The jobs of `keystead once`, from the records of their last runs. `client/src/job/record.rs` writes them.
+// The jobs of `keystead once`, from the records of their last runs. `client/tests/jobs.json` tests this file and the
+// Rust client.
 
 import { callEach } from "../api/gateway.js";
 import { Pager } from "../api/pager.js";
@@ -7,7 +8,7 @@ import { watch } from "../api/watch.js";
 import { sleep } from "../dom/live.js";
 import { JsonNumber, parseObject } from "../formats/json.js";
 import { readLease } from "./leases.js";
-import { decodeProcess } from "./process.js";
+import { decodeProcess, isUnixSecs } from "./process.js";
 import { reachesLeader } from "./status.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
@@ -23,7 +24,7 @@ import { reachesLeader } from "./status.js";
  * @property {number} everySecs
  * @property {string | undefined} cron
  * @property {number | undefined} tickSecs
- * @property {number[]} skippedSecs The scheduled times that did not run.
+ * @property {number[]} skippedSecs The scheduled times that did not run, the oldest first.
  * @property {"running" | "started" | "succeeded" | "failed" | "died"} state A job is only `started` if it has no result and its
  *   lease cannot be read.
  * @property {{ exitCode: number, tookSecs: number, output: string } | undefined} result
@@ -68,23 +69,24 @@ export function jobsSource(readable, namespace) {
  * @param {AbortSignal} signal
  * @returns {Promise<Job | undefined>}
  */
-async function readJob({ key, value }, prefix, asksLeases, signal) {
+export async function readJob({ key, value }, prefix, asksLeases, signal) {
   const record = parseObject(value);
   const [process, everySecs, alive] = [decodeProcess(record), record?.number("every_secs"), record?.int64("alive")];
   if (!process || everySecs === undefined || alive === undefined) return undefined;
   const tickSecs = record?.object("ticks")?.number("last");
   const skipped = record?.object("backlog")?.get("skipped");
   const ticks = Array.isArray(skipped) ? skipped.filter((tick) => tick instanceof JsonNumber) : [];
-  const skippedSecs = ticks.map((tick) => Number(tick.digits));
+  const skippedSecs = ticks
+    .map((tick) => Number(tick.digits))
+    .filter(isUnixSecs)
+    .sort((a, b) => a - b);
   const cron = record?.string("cron");
   const job = { key, name: key.slice(prefix.length), process, everySecs, cron, tickSecs, skippedSecs };
   const ending = record?.object("result");
   if (!ending && !asksLeases) return { ...job, state: "started", result: undefined };
   if (!ending) return { ...job, state: (await readLease(alive, signal)) ? "running" : "died", result: undefined };
-  const result = {
-    exitCode: ending.number("exit_code") ?? 0,
-    tookSecs: (ending.number("took_ms") ?? 0) / 1000,
-    output: ending.string("output") ?? "",
-  };
-  return { ...job, state: result.exitCode === 0 ? "succeeded" : "failed", result };
+  const [exitCode, tookMs, output] = [ending.number("exit_code"), ending.number("took_ms"), ending.string("output")];
+  if (exitCode === undefined || tookMs === undefined || output === undefined) return undefined;
+  const result = { exitCode, tookSecs: tookMs / 1000, output };
+  return { ...job, state: exitCode === 0 ? "succeeded" : "failed", result };
 }

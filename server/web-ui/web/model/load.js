@@ -1,4 +1,5 @@
 // Who loads the cluster: each member reports the counts of its last seconds, and this file adds them up as rates.
+// `tools/top/tests/load.json` tests this file and `keystead top`.
 
 import { failedAs, post } from "../api/gateway.js";
 import { session } from "../api/session.js";

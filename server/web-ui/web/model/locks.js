@@ -1,4 +1,5 @@
-// Locks, semaphores and elections, from the keys of their queues. The rules are those of `client/src/lock/`.
+// Locks, semaphores and elections, from the keys of their queues. `client/tests/locks.json` tests this file
+// and the Rust client.
 
 import { readOldest } from "../api/kv.js";
 import { ascending, prefixRange, within } from "../api/ranges.js";
@@ -6,8 +7,8 @@ import { printable } from "../formats/bytes.js";
 import { parseObject } from "../formats/json.js";
 import { hexId } from "../formats/units.js";
 import { groupBy } from "./group.js";
-import { isHandoverLease } from "./handover.js";
-import { decodeProcess } from "./process.js";
+import { handoverLease, isHandoverLease } from "./handover.js";
+import { decodeProcess, isUint32 } from "./process.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Range } from "../api/ranges.js" */
@@ -47,12 +48,12 @@ export const CONTENDERS = {
   mayBe: (key, lease) =>
     lease !== 0n && (isNamedByLease(key, lease) || isHandoverLease(lease) || GO_READER_OR_WRITER.test(key)),
   decode(entry) {
-    const fields = parseObject(entry.value);
-    const process = decodeProcess(fields);
-    const told = process
-      ? (fields?.string("sharing") ?? fields?.object("sharing")?.number("permits"))
-      : !isNamedByLease(entry.key, entry.lease) && GO_READER_OR_WRITER.exec(entry.key)?.[1];
-    const sharing = told === "read" || told === "write" || typeof told === "number" ? told : "exclusive";
+    if (!isContender(entry)) return undefined;
+    const { process, sharing: stated } = decodeValue(entry.value) ?? {};
+    const isNamed = isNamedByLease(entry.key, entry.lease);
+    const byKey = /** @type {"read" | "write" | undefined} */ (GO_READER_OR_WRITER.exec(entry.key)?.[1]);
+    const isHandover = entry.lease === handoverLease(entry.createRevision);
+    const sharing = (isNamed ? stated : isHandover ? (stated ?? byKey) : byKey) ?? "exclusive";
     const queue = entry.key.slice(0, entry.key.lastIndexOf("/"));
     const part = sharing === "read" || sharing === "write" ? `/${sharing}` : "";
     if (!queue.endsWith(part)) return undefined;
@@ -66,6 +67,26 @@ export const CONTENDERS = {
     };
   },
 };
+
+/**
+ * Returns undefined for what other clients write.
+ * @param {Bytes} value
+ * @returns {Pick<Contender, "process" | "sharing"> | undefined}
+ */
+function decodeValue(value) {
+  const fields = parseObject(value);
+  const [process, sharing] = [decodeProcess(fields), fields?.has("sharing") ? fields.get("sharing") : "exclusive"];
+  if (!process) return undefined;
+  if (sharing === "exclusive" || sharing === "read" || sharing === "write") return { process, sharing };
+  const permits = fields?.object("sharing")?.number("permits");
+  return isUint32(permits) && permits > 0 ? { process, sharing: permits } : undefined;
+}
+
+/** @param {KeyValue} entry */
+function isContender({ key, lease, createRevision }) {
+  if (lease === 0n || !key.includes("/")) return false;
+  return isNamedByLease(key, lease) || lease === handoverLease(createRevision) || GO_READER_OR_WRITER.test(key);
+}
 
 /**
  * @param {Bytes} key
@@ -99,10 +120,11 @@ export function queuesOf(contenders) {
  * @param {Bytes} name
  * @param {Contender[]} queue
  * @param {KeyValue[]} oldestKeys Of this lock and others.
+ * @param {Map<Bytes, Contender>} all The contenders of all locks, by their keys.
  */
-export function lockOf(name, queue, oldestKeys) {
+export function lockOf(name, queue, oldestKeys, all) {
   queue.sort((a, b) => ascending(a.entry.createRevision, b.entry.createRevision));
-  const foreign = new Map(oldestKeys.filter((entry) => isForeign(name, entry)).map((entry) => [entry.key, entry]));
+  const foreign = new Map(oldestKeys.filter((entry) => isForeign(name, entry, all)).map((entry) => [entry.key, entry]));
   const contenders = new Map(queue.map((contender) => [contender.entry, contender]));
   const entries = [...contenders.keys(), ...foreign.values()].sort((a, b) =>
     ascending(a.createRevision, b.createRevision),
@@ -111,13 +133,17 @@ export function lockOf(name, queue, oldestKeys) {
   const lock = { name, type: typeOf(queue), holders: [], waiters: [], obstacles: [] };
   /** @type {{ all: KeyValue[], writers: KeyValue[] }} */
   const older = { all: [], writers: [] };
+  /** The smallest number of permits so far, and the key that states it. */
+  let limit = { permits: Infinity, keys: /** @type {KeyValue[]} */ ([]) };
   for (const entry of entries) {
     const contender = contenders.get(entry);
-    if (contender) {
-      const rivals = contender.sharing === "read" ? older.writers : older.all;
+    if (contender?.sharing === "read") place(lock, contender, older.writers.slice(-1));
+    else if (contender) {
       const permits = typeof contender.sharing === "number" ? contender.sharing : 1;
-      if (rivals.length < permits) lock.holders.push(contender);
-      else lock.waiters.push({ ...contender, blockers: rivals.slice(-permits) });
+      const isOwn = permits <= limit.permits;
+      if (isOwn) limit = { permits, keys: [entry] };
+      const rivals = new Set([...(isOwn ? [] : limit.keys), ...older.all.slice(-limit.permits)]);
+      place(lock, contender, older.all.length < limit.permits ? [] : [...rivals]);
     }
     older.all.push(entry);
     if (entry.key.startsWith(`${name}/write/`)) older.writers.push(entry);
@@ -128,13 +154,27 @@ export function lockOf(name, queue, oldestKeys) {
 }
 
 /**
+ * @param {Lock} lock
+ * @param {Contender} contender
+ * @param {KeyValue[]} blockers
+ */
+function place(lock, contender, blockers) {
+  if (blockers.length === 0) lock.holders.push(contender);
+  else lock.waiters.push({ ...contender, blockers });
+}
+
+/**
  * Whether a key lies below the name of a lock, but belongs to none of its clients.
  * @param {Bytes} name
  * @param {KeyValue} entry
+ * @param {Map<Bytes, Contender>} all
  */
-function isForeign(name, { key, lease }) {
-  if (!key.startsWith(`${name}/`)) return false;
-  return !(CONTENDERS.mayBe(key, lease) && /^\/(read\/|write\/)?[^/]*$/.test(key.slice(name.length)));
+function isForeign(name, entry, all) {
+  if (!entry.key.startsWith(`${name}/`)) return false;
+  const known = all.get(entry.key);
+  if (known) return known.name !== name;
+  // A client may have left since the key was read.
+  return !(isContender(entry) && /^\/(read\/|write\/)?[^/]*$/.test(entry.key.slice(name.length)));
 }
 
 /** @param {Contender[]} queue */

@@ -4,12 +4,14 @@
 //   SERVICE#failing/ADDRESS#ID            its check fails or it is in maintenance, and the value has the reason
 //   SERVICE/ADDRESS#maintenance           an operator's mark, which stays while the instance is stopped
 //   ROOT/#maintenance/HOST                the same for all instances of a host
+//
+// `client/tests/services.json` tests this file and the Rust client.
 
 import { ascending } from "../api/ranges.js";
 import { fromText } from "../formats/bytes.js";
 import { formatJson, JsonObject, parseObject } from "../formats/json.js";
 import { groupBy } from "./group.js";
-import { decodeProcess } from "./process.js";
+import { decodeProcess, isUnixSecs } from "./process.js";
 
 /** @import { Bytes } from "../formats/bytes.js" */
 /** @import { Json } from "../formats/json.js" */
@@ -30,8 +32,6 @@ import { decodeProcess } from "./process.js";
 /** @typedef {{ name: Bytes, endpoints: Registration[], healthy: number, inMaintenance: number }} Service */
 /** @typedef {{ key: Bytes, prefix: Bytes, host: string, reason: string, sinceSecs: number | undefined }} HostMark */
 
-const FAILING = "#failing";
-
 /** How much of an endpoint's metadata is kept. Its key has the rest. */
 const METADATA = { fields: 8, characters: 80 };
 
@@ -49,15 +49,18 @@ export function registrations(readsAll) {
       const isFailing = fields?.string("Op") === "failing";
       const isMark = fields?.string("Op") === "maintenance";
       const address = fields?.string(isFailing || isMark ? "Address" : "Addr");
-      if (fields && isMark && !address) return hostMark(key, fields);
-      if (!fields || !address || !key.includes("/")) return undefined;
-      const parent = parentOf(key, fromText(address));
-      if (isFailing && !parent.endsWith(FAILING)) return undefined;
-      const inMaintenance = isMark || fields.get("Maintenance") === true;
-      const stored = fields.string("Reason") ?? "";
+      const stored = fields?.string("Reason") ?? "";
+      if (!fields || ((isFailing || isMark) && (fields.string("Reason") === undefined || !fields.has("Since"))))
+        return undefined;
+      if (isMark && !isUnixSecs(fields.number("Since"))) return undefined;
+      if (isMark && address === undefined) return hostMark(key, fields);
+      if (!address) return undefined;
+      const service = serviceOf(key, fromText(address), fields.string("Op"));
+      if (service === undefined) return undefined;
+      const inMaintenance = isMark || (isFailing && fields.get("Maintenance") === true);
       const reason = isFailing && inMaintenance ? stored.replace(/^in maintenance(: )?/, "") : stored;
       return {
-        service: isFailing ? parent.slice(0, -FAILING.length) : parent,
+        service,
         address,
         key,
         modRevision,
@@ -85,13 +88,18 @@ function hostMark(key, fields) {
 }
 
 /**
- * An address may contain slashes, and users of Go's package may choose any name for the key.
+ * An address may contain slashes, and users of Go's package may choose any name for the key of a healthy endpoint.
  * @param {Bytes} key
  * @param {Bytes} address
+ * @param {string | undefined} op
  */
-function parentOf(key, address) {
-  const named = [key, key.replace(/#[^#/]*$/, "")].find((name) => name.endsWith(`/${address}`));
-  return named ? named.slice(0, -address.length - 1) : key.slice(0, key.lastIndexOf("/"));
+function serviceOf(key, address, op) {
+  const strip = (/** @type {Bytes | undefined} */ name, /** @type {Bytes} */ suffix) =>
+    name?.endsWith(suffix) ? name.slice(0, -suffix.length) : undefined;
+  const name = op === "maintenance" ? strip(key, "#maintenance") : key;
+  const parent = strip(name, `/${address}`) ?? strip(name?.replace(/#[^#/]*$/, ""), `/${address}`);
+  if (op === "failing") return strip(parent, "#failing");
+  return op === "maintenance" ? parent : (parent ?? /^(.*)\//s.exec(key)?.[1]);
 }
 
 /** @param {Json} metadata */

@@ -1,5 +1,5 @@
-// What it takes to undo one revision for some keys. The rules are those of `keystead undo`: a key stays if it has a lease,
-// or if its value is no longer the one that the revision left.
+// Plans to undo one revision for some keys. A key is skipped if it has a lease, or if its value is no longer the one
+// that the revision wrote. `tools/history/tests/undo.json` tests this file and `keystead undo`.
 
 import { readChanges } from "../api/changes.js";
 import { readKeys, readRange } from "../api/kv.js";
@@ -56,7 +56,9 @@ async function touchedKeys(range, revision, signal) {
  * @returns {Step | undefined}
  */
 export function stepOf(key, before, after, now) {
-  if (before?.value === now?.value || before?.modRevision === after?.modRevision) return undefined;
+  // On etcd, the caller also passes keys that the revision did not change.
+  if (before && before.modRevision === after?.modRevision) return undefined;
+  if (before?.value === now?.value) return undefined;
   const step = { key, value: before?.value, modRevision: now?.modRevision ?? 0n };
   if (before?.lease || now?.lease) return { ...step, action: "leased" };
   if (now?.value !== after?.value) return { ...step, action: "later" };

@@ -53,7 +53,7 @@ function card({ key, name, process, everySecs, cron, tickSecs, skippedSecs, stat
     died: badge("bad", "Died without a result"),
   }[state];
   const schedule = cron ?? `Every ${duration(everySecs)}`;
-  const lastSkipSecs = skippedSecs.reduce((latest, secs) => Math.max(latest, secs), 0);
+  const lastSkipSecs = skippedSecs.at(-1);
   const output = result?.output.replace(COLOURS, "").trimEnd();
   return h(
     "section.card.job",

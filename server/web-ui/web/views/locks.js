@@ -35,7 +35,7 @@ export function locksView(access) {
       if (queues.length > 0) {
         const names = queues.slice(0, SHOWN).map(([name]) => name);
         return loaded(follow(`oldest keys ${prefix}`, oldestKeysSource(readable, names)), (oldest) =>
-          firstOf(queues, "lock", (shown) => shown.map(([name, queue]) => card(lockOf(name, queue, oldest)))),
+          firstOf(queues, "lock", (shown) => shown.map(([name, queue]) => card(lockOf(name, queue, oldest, entries)))),
         );
       }
       const none = prefix ? "No lock with this prefix is held" : "No lock is held";
