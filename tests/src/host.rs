@@ -7,14 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use keystead_harness::{oracle, skip};
+use keystead_harness::skip;
+use keystead_testbed::{Kind, eventually};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
-
-use crate::server::{Kind, build, keystead};
-use crate::waiting::eventually;
 
 /// How long a short program may take.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -65,11 +63,8 @@ impl Host {
     /// Starts a server with nothing but these `settings`, which are separated by spaces: variables if they begin with
     /// `ETCD_`, or else arguments. Returns `None` if `kind` is etcd and etcd is not installed.
     pub async fn serve(&mut self, kind: Kind, settings: &str) -> Option<()> {
-        build(kind).await;
-        let mut command = match kind {
-            Kind::Etcd => self.command(oracle("etcd")?),
-            Kind::Keystead => self.command(keystead()),
-        };
+        kind.build().await;
+        let mut command = self.command(kind.program()?);
         command.args((kind == Kind::Keystead).then_some("serve"));
         for word in settings.split_whitespace() {
             match word.split_once('=') {

@@ -1,40 +1,30 @@
-//! Shared code of the tests that run whole servers: processes that stop with their test, and sessions that record every
-//! answer, so that the answers of two servers can be compared. It contains no tests of the product.
+//! What the tests of whole members need beyond the testbed, which this crate re-exports: clients of raw protocols, and
+//! sessions that record every response, so that two servers can be compared. It contains no tests of the product.
 
 mod certificates;
-mod cgroup;
-mod cluster;
-mod dialer;
 mod file_activity;
 mod frame_client;
 mod host;
 mod http_client;
 mod keep_alive;
-mod network;
-mod program;
+mod kinds;
 mod random;
-mod server;
 mod session;
 mod unary;
-mod waiting;
 mod watch;
 
 pub use certificates::{Authority, Issued};
-pub use cgroup::MemoryCgroup;
-pub use cluster::Cluster;
 pub use file_activity::{FileActivity, oldest_segment};
 pub use frame_client::{FrameClient, header_field};
 pub use host::Host;
 pub use http_client::{HttpAnswer, http, mask_json, post};
 pub use keep_alive::{keep_alive, keep_alive_as};
-pub use keystead_harness::{is_long, oracle, seed, skip, times};
-pub use network::{Link, Network};
-pub use program::output_of;
+pub use keystead_harness::{is_long, oracle, seed, skip, skip_unless_long, times};
+pub use keystead_testbed::*;
+pub use kinds::kinds;
 pub use random::Random;
-pub use server::{Kind, Server, free_address, keystead, resolving_by};
 pub use session::{Session, compare_transcripts, on_both, on_both_with};
 pub use unary::Unary;
-pub use waiting::eventually;
 pub use watch::WatchStream;
 
 /// Limits so small that a member flushes, checkpoints and starts new log segments within a fraction of a second. They

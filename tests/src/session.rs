@@ -6,12 +6,11 @@ use std::future::Future;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::StatusRequest;
+use keystead_testbed::{Kind, Server, eventually};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::server::{Kind, Server};
 use crate::unary::Unary;
-use crate::waiting::eventually;
 use crate::watch::WatchStream;
 
 /// The time limit of each step of a script.

@@ -4,14 +4,15 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use keystead_proto::etcdserverpb::kv_client::KvClient;
+use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keystead_proto::etcdserverpb::{HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
 use tokio::time::{sleep, timeout};
-use tonic::Status;
 use tonic::transport::Channel;
+use tonic::{Response, Status};
 
 use crate::network::Network;
-use crate::server::{Kind, Server, build, free_address};
-use crate::unary::Unary;
+use crate::server::{Kind, Server, free_address};
 
 /// How long a cluster may take to agree once no fault is left.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -77,7 +78,7 @@ impl Cluster {
         route: Route,
         arguments: &[&str],
     ) -> Option<Cluster> {
-        build(kind).await;
+        kind.build().await;
         let members = founders + spares;
         let relays = Network::addresses(members);
         let peers: Vec<SocketAddr> = (0..members).map(|_| free_address()).collect();
@@ -154,7 +155,7 @@ impl Cluster {
 
     /// The status that a member reports.
     pub async fn status(&self, member: usize) -> Result<StatusResponse, Status> {
-        within(StatusRequest {}.send(self.channel(member))).await
+        within(MaintenanceClient::new(self.channel(member)).status(StatusRequest {})).await
     }
 
     /// Waits until all started members report the same leader, and returns its index.
@@ -189,7 +190,8 @@ impl Cluster {
         let mut hashes = Vec::new();
         for member in (0..self.size()).filter(|it| self.members[*it].is_started()) {
             let request = HashKvRequest { revision };
-            let answer = within(request.send(self.channel(member))).await;
+            let answer =
+                within(MaintenanceClient::new(self.channel(member)).hash_kv(request)).await;
             let answer = answer.unwrap_or_else(|status| panic!("member {member}: {status}"));
             hashes.push((answer.hash, answer.compact_revision, answer.hash_revision));
         }
@@ -210,7 +212,7 @@ impl Cluster {
                     serializable: true,
                     ..Default::default()
                 };
-                let answer = within(read.send(self.channel(member))).await;
+                let answer = within(KvClient::new(self.channel(member)).range(read)).await;
                 revisions.push(answer.ok().and_then(|it| it.header).map(|it| it.revision));
             }
             if let Some(revision) = revisions[0]
@@ -235,8 +237,9 @@ fn name(member: usize) -> String {
     format!("m{member}")
 }
 
-async fn within<T>(answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    timeout(ANSWER_LIMIT, answer)
-        .await
-        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer from the member")))
+async fn within<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
+    match timeout(ANSWER_LIMIT, call).await {
+        Ok(response) => response.map(Response::into_inner),
+        Err(_) => Err(Status::deadline_exceeded("no answer from the member")),
+    }
 }

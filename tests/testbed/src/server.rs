@@ -33,6 +33,24 @@ pub enum Kind {
     Keystead,
 }
 
+impl Kind {
+    /// Builds the program if it is missing. A test may meanwhile wait for other servers on the same thread.
+    pub async fn build(self) {
+        if self == Kind::Etcd {
+            let built = tokio::task::spawn_blocking(build_oracle).await;
+            built.expect("the program is built");
+        }
+    }
+
+    /// The program's path. `None` for etcd if it is not installed; the test is then reported as skipped.
+    pub fn program(self) -> Option<PathBuf> {
+        match self {
+            Kind::Etcd => oracle("etcd"),
+            Kind::Keystead => Some(keystead()),
+        }
+    }
+}
+
 /// A member process. It may be stopped and started again on the same data.
 pub struct Server {
     kind: Kind,
@@ -59,7 +77,7 @@ impl Server {
         arguments: &[&str],
         environment: &[(&str, &str)],
     ) -> Option<Server> {
-        build(kind).await;
+        kind.build().await;
         let mut server = Server::prepare(kind, arguments, environment)?;
         server.restart().await;
         Some(server)
@@ -67,7 +85,7 @@ impl Server {
 
     /// Prepares a new server without starting it.
     pub fn prepare(kind: Kind, arguments: &[&str], environment: &[(&str, &str)]) -> Option<Server> {
-        let program = program(kind)?;
+        let program = kind.program()?;
         let directory = temporary_directory();
         let data = directory.path().join("data");
         Some(Server::of(
@@ -136,7 +154,7 @@ impl Server {
         peer_url: &str,
         arguments: &[String],
     ) -> Option<Server> {
-        let program = program(kind)?;
+        let program = kind.program()?;
         let directory = temporary_directory();
         let client = free_address();
         let data = directory.path().join("data");
@@ -501,22 +519,6 @@ pub fn free_address() -> SocketAddr {
         if TcpListener::bind(address).is_ok() {
             return address;
         }
-    }
-}
-
-/// Builds the program if it is missing. A test may meanwhile wait for other servers on the same thread.
-pub(crate) async fn build(kind: Kind) {
-    if kind == Kind::Etcd {
-        let built = tokio::task::spawn_blocking(build_oracle).await;
-        built.expect("the program is built");
-    }
-}
-
-/// The program's path. `None` if `kind` is etcd and etcd is not installed; the test is then reported as skipped.
-fn program(kind: Kind) -> Option<PathBuf> {
-    match kind {
-        Kind::Etcd => oracle("etcd"),
-        Kind::Keystead => Some(keystead()),
     }
 }
 
